@@ -93,6 +93,9 @@ func (m *Machine) applyEntry(term uint64, data []byte) error {
 }
 
 func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
+	if m.replayIgnores(kind) {
+		return nil
+	}
 	switch kind {
 	case cmdPublish:
 		return m.applyPublish(body, off, bySender, nil)
@@ -199,26 +202,16 @@ func (m *Machine) applyConfigure(body []byte) error {
 	if c.Version <= m.state.Cfg.Version {
 		return nil
 	}
-	old, wasBelow := m.state.Cfg, !m.state.Has(feature.Unblocking)
+	old := m.state.Cfg
 	m.state.Cfg = c
 	m.updateLimits(&old)
-	if wasBelow && m.state.Has(feature.Unblocking) {
-		m.scheduleUnblocking()
-	}
-	if old.FeatureLevel >= feature.Superseding && old.FeatureLevel < feature.SupersedeByAge && m.state.Has(feature.SupersedeByAge) {
-		if err := m.adaptHoldsAndValues(); err != nil {
-			return err
-		}
+	if err := m.replayRaise(&old); err != nil {
+		return err
 	}
 	if m.state.KeyEras == nil && m.state.Has(feature.KeyScopes) {
 		m.beginKeyEras(old.Version == 0)
 	}
-	if old.FeatureLevel < feature.InstantMarks {
-		for _, id := range m.state.Overview.Limited {
-			m.presumeSpare(m.state.Namespace(id))
-		}
-	}
-	if old.FeatureLevel < feature.InstantMarks && old.Version > 0 || c.RetentionMs != old.RetentionMs {
+	if c.RetentionMs != old.RetentionMs {
 		m.retentionChanged()
 	}
 	m.vbuf = c.Append(m.vbuf[:0])

@@ -14,7 +14,7 @@ import (
 // The leader's metrics and its ready window are fed by the results alone, so they must tell what the
 // entry wrote.
 func TestResultsAgreeWithTheWrites(t *testing.T) {
-	logs := [][][]byte{eventfulLog(t, feature.WorkerRecords).log}
+	logs := [][][]byte{eventfulLog(t, feature.Newest).log}
 	for seed := range uint64(3) {
 		x := newModel(t, seed)
 		for range 300 {

@@ -3,9 +3,9 @@ package repository
 import (
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -48,7 +48,7 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 			if !g.Receives(m.index, m.state.LogTimeMs) {
 				continue
 			}
-			if g.Cfg.Variant.MatchName != "" && !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(p.fields, m.state.Has(feature.AnyCaseMetadata)) {
+			if g.Cfg.Variant.MatchName != "" && !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(p.fields, !m.state.Replays(legacy.ExactCase)) {
 				b.matched = append(b.matched, g)
 			}
 			if err := m.noteArrival(g, b.r, p); err != nil {
@@ -72,7 +72,7 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 // pipeline would otherwise have no tenant.
 func (b *repoPublish) noteTenantForAllKinds(p *commandPacket) error {
 	m := b.m
-	if !m.state.Has(feature.TenantOfAnyKind) {
+	if m.state.Replays(legacy.TenantOfTakenKinds) {
 		return nil
 	}
 	m.filteredTakers = max(m.filteredTakers, len(b.audience.AskTenant))
@@ -90,7 +90,7 @@ func (b *repoPublish) noteTenantForAllKinds(p *commandPacket) error {
 // matchVariants notes the groups whose variant an accepted packet matches.
 func (b *repoPublish) matchVariants(raw []byte) {
 	for _, g := range b.m.publishGroups.withVariantMatch {
-		if !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(raw, b.m.state.Has(feature.AnyCaseMetadata)) {
+		if !slices.Contains(b.matched, g) && g.Cfg.Variant.MatchesPacket(raw, !b.m.state.Replays(legacy.ExactCase)) {
 			b.matched = append(b.matched, g)
 		}
 	}

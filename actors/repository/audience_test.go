@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// selectionSettings builds a first entry at feature.Managed, with one group for each filter.
+// selectionSettings builds a first entry with one group for each filter.
 func selectionSettings(change func(*Config), filters ...Filter) func(*EntryBuilder) {
 	return func(e *EntryBuilder) {
 		settings(func(c *Config) {

@@ -1,9 +1,9 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -37,15 +37,16 @@ func (m *Machine) writeCancelRecord(r *state.Repo, seq Seq, c *record.Cancellati
 // can have the packet or a dead letter of it. Once the redriven packet is settled, a cancel or erase by
 // its sequence would otherwise find nothing.
 func (m *Machine) rememberRedrive(r *state.Repo, x *record.Redriven) {
-	if m.state.Has(feature.Managed) {
-		m.writeCancelRecord(r, x.Seq, &record.Cancellation{Seq: record.FirstSeq(x.RedriveOf, x.EarlierSeqs), AtMs: x.DeadlineMs + int64(m.state.Cfg.DeadRetentionMs)})
+	if m.state.Replays(legacy.NoWithdrawals) {
+		return
 	}
+	m.writeCancelRecord(r, x.Seq, &record.Cancellation{Seq: record.FirstSeq(x.RedriveOf, x.EarlierSeqs), AtMs: x.DeadlineMs + int64(m.state.Cfg.DeadRetentionMs)})
 }
 
 // rememberDropped records that an unsettled packet was deleted together with its group. Without this record,
 // a resend would be reported as a duplicate of a processed packet, even in a new group of the same name.
 func (m *Machine) rememberDropped(r *state.Repo, seq Seq, acceptedMs int64) {
-	if !m.state.Has(feature.DroppedRecords) || acceptedMs+m.state.DedupWindowMs(r.ID) <= m.state.LogTimeMs {
+	if m.state.Replays(legacy.NoDroppedRecords) || acceptedMs+m.state.DedupWindowMs(r.ID) <= m.state.LogTimeMs {
 		return
 	}
 	c := record.Cancellation{Seq: seq, AtMs: acceptedMs, Dropped: true}
@@ -57,7 +58,7 @@ func (m *Machine) rememberDropped(r *state.Repo, seq Seq, acceptedMs int64) {
 
 // rememberDroppedCopy records that a dead letter or redriven packet was deleted with its group, unless the original is still stored.
 func (m *Machine) rememberDroppedCopy(name []byte, p *record.Packet) error {
-	if !m.state.Has(feature.DroppedRecords) || m.state.Namespace(namespace.Of(name)) == nil {
+	if m.state.Replays(legacy.NoDroppedRecords) || m.state.Namespace(namespace.Of(name)) == nil {
 		return nil
 	}
 	r, err := m.state.LoadRepo(name)

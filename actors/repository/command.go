@@ -13,24 +13,22 @@ import (
 // An entry's body is a sequence of commands. Each has a header (kind u8, version u8, length u32
 // little endian) and a body. The numbers are stored in the log: never reuse one.
 const (
-	cmdPublish     = 1
-	cmdGrant       = 2
-	cmdSettle      = 3
-	cmdExpire      = 4
-	cmdSweep       = 5
-	cmdConfigure   = 6
-	cmdSetGroup    = 7
-	cmdBackfill    = 8
-	cmdFence       = 9
-	cmdHousekeep   = 10
-	cmdDeadLetters = 11
-	cmdPark        = 12
-	cmdDropGroup   = 13
-	cmdRemove      = 14
-	cmdGrantInTurn = 15 // a separate kind, so that a node without Grant.InTurn stops instead of diverging
-	cmdDormant     = 16
-
-	// These commands require feature.Managed.
+	cmdPublish        = 1
+	cmdGrant          = 2
+	cmdSettle         = 3
+	cmdExpire         = 4
+	cmdSweep          = 5
+	cmdConfigure      = 6
+	cmdSetGroup       = 7
+	cmdBackfill       = 8
+	cmdFence          = 9
+	cmdHousekeep      = 10
+	cmdDeadLetters    = 11
+	cmdPark           = 12
+	cmdDropGroup      = 13
+	cmdRemove         = 14
+	cmdGrantInTurn    = 15 // a separate kind, so that a node without Grant.InTurn stops instead of diverging
+	cmdDormant        = 16
 	cmdSetNamespace   = 17
 	cmdDropNamespace  = 18
 	cmdNamespaceUsage = 19
@@ -41,53 +39,38 @@ const (
 	cmdErase          = 31
 	cmdScheduled      = 36
 	cmdSyncSchedules  = 37
-
-	// This command requires feature.InstantMarks.
-	cmdReclaim = 32
-
-	// These commands require feature level 11.
-	cmdGrantCosted   = 40 // a cost, followed by the body of a grant
-	cmdSettleCosted  = 41 // a cost or a hold, followed by the body of a settlement
-	cmdNext          = 42
-	cmdLend          = 43
-	cmdBorrow        = 44
-	cmdRecharge      = 45
-	cmdOutput        = 46
-	cmdCancelInGroup = 47 // a group, followed by the body of a cancel
-	cmdCompare       = 48 // a walk step that carries the packets' NewestBy values instead of their kinds
-
-	// This command requires feature.Packed.
-	cmdGrantAhead = 50 // a token and a sequence, followed by the body of a grant that has Grant.InTurn set
-
-	// These commands require feature level 13.
-	cmdEraseID     = 58
-	cmdCompareAges = 60 // like cmdCompare, but each value also carries its packet's age
-
-	// This command requires feature.Tenants.
-	cmdExpedite = 64
-
-	// This command requires feature.Splits.
-	cmdSeal = 70
-
-	// These commands require feature.Queues.
-	cmdSettleAhead = 71 // sequences, followed by the body of cmdSettleCosted
-	cmdRenew       = 75
-
-	// These commands require feature.Outlets.
+	cmdReclaim        = 32
+	cmdGrantCosted    = 40 // a cost, followed by the body of a grant
+	cmdSettleCosted   = 41 // a cost or a hold, followed by the body of a settlement
+	cmdNext           = 42
+	cmdLend           = 43
+	cmdBorrow         = 44
+	cmdRecharge       = 45
+	cmdOutput         = 46
+	cmdCancelInGroup  = 47 // a group, followed by the body of a cancel
+	cmdCompare        = 48 // a walk step that carries the packets' NewestBy values instead of their kinds
+	cmdGrantAhead     = 50 // a token and a sequence, followed by the body of a grant that has Grant.InTurn set
+	cmdEraseID        = 58
+	cmdCompareAges    = 60 // like cmdCompare, but each value also carries its packet's age
+	cmdExpedite       = 64
+	cmdSeal           = 70
+	cmdSettleAhead    = 71 // sequences, followed by the body of cmdSettleCosted
+	cmdRenew          = 75
 	cmdClearOutlet    = 80
 	cmdExtraRetention = 84
 	cmdChangeTenant   = 85
 	cmdPurgeLane      = 86
 
-	// These commands require feature level 19. The first three belong to the settlement before them, like cmdNext.
+	// These three belong to the settlement before them, like cmdNext.
 	cmdNewState     = 90
 	cmdCancelTimers = 91
 	cmdSend         = 92
-	cmdSetState     = 93
-	cmdCheckpoint   = 94
-	cmdCancelTimer  = 95
-	cmdFire         = 96
-	cmdSent         = 97
+
+	cmdSetState    = 93
+	cmdCheckpoint  = 94
+	cmdCancelTimer = 95
+	cmdFire        = 96
+	cmdSent        = 97
 
 	commandHeader = 6
 )
@@ -103,19 +86,17 @@ type Grant struct {
 	// InTurn occasionally serves the repository's lower priorities first, so that they do not
 	// starve. It has no effect if only one priority has packets.
 	InTurn bool
-	// Worker is recorded with the lease from feature.WorkerRecords on. If it is nil, only Session identifies the
-	// worker.
+	// Worker is recorded with the lease. If it is nil, only Session identifies the worker.
 	Worker *Worker
-	// Cost is the cost of the packet with the sequence CostOf, which [View.NextToGrant] returned. A group
-	// with a budget needs both fields. They require feature.ExactLimits.
+	// Cost is the cost of the packet with the sequence CostOf, which [View.NextToGrant] returned. A group with a budget needs both fields.
 	Cost   uint32
 	CostOf Seq
-	// If Grows is not 0, it is the token of an open lease to which the packets are added. That lease must end at the sequence After.
-	// If the lane is no longer leased, the packets start a new lease. In both cases MaxPackets may exceed the group's MaxBatch.
-	// Grows implies InTurn, cannot be combined with Cost, and requires [View.AllowsGrowth].
+	// If Grows is not 0, it is the token of an open lease to which the packets are added. That lease must end at the sequence After. If the
+	// lane is no longer leased, the packets start a new lease. In both cases MaxPackets may exceed the group's MaxBatch. Grows implies
+	// InTurn, and cannot be combined with Cost.
 	Grows Token
 	After Seq
-	// Outlet is stored with the lease from feature.Outlets on, if it is not 0: see outlet.go.
+	// Outlet is stored with the lease if it is not 0: see outlet.go.
 	Outlet uint32
 }
 
@@ -133,24 +114,21 @@ type Settle struct {
 	// RetryAfterMs is the minimum delay of a SettleRetry, capped at one day. The group's back-off
 	// applies if it is longer.
 	RetryAfterMs uint64
-	// Uncharged makes a SettleRetry not count as an attempt. It requires feature.Uncharged: see
-	// [View.AllowsUncharged].
+	// Uncharged makes a SettleRetry not count as an attempt.
 	Uncharged bool
-	// Cost, if not nil, is the actual cost, and replaces the estimate in the group's budget. With HoldGroup, a
-	// SettleRetry counts no attempt and stops the group's deliveries. RetryAfterMs is the length of that stop; 0 means
-	// the group's first back-off. Both fields require feature.Holds.
+	// Cost, if not nil, is the actual cost, and replaces the estimate in the group's budget. With HoldGroup, a SettleRetry counts no attempt
+	// and stops the group's deliveries. RetryAfterMs is the length of that stop; 0 means the group's first back-off.
 	Cost      *uint32
 	HoldGroup bool
-	// With HoldTenant, a SettleRetry stops the deliveries of the lane's tenant in the same way. It has no effect below feature.TenantHolds, or in a
-	// group without tenants.
+	// With HoldTenant, a SettleRetry stops the deliveries of the lane's tenant in the same way. It has no effect in a group without tenants.
 	HoldTenant bool
 	// Paid says that the failed attempt of a SettleRetry may have cost money: see GroupConfig.MaxPaidAttempts.
 	Paid bool
 	// Unstarted counts the lease's packets on which no work has begun. If the command ends the lease, they stop counting against the group's
-	// rate and budget. It requires feature.ExactLimits, and has no effect below feature.UnstartedRefund.
+	// rate and budget.
 	Unstarted uint32
-	// Ahead lists further packets that are done, in ascending order. They follow Through and a failure, and unsettled
-	// packets may lie between them. It requires feature.Queues: see GrantResult.AnyOrder.
+	// Ahead lists further packets that are done, in ascending order. They follow Through and a failure, and unsettled packets may lie
+	// between them. See GrantResult.AnyOrder.
 	Ahead []Seq
 	// If Late is true and the group has LateDone, the packet in Ahead is done even though the lease has ended. The
 	// settlement must name no other packet.
@@ -176,10 +154,10 @@ const (
 type SettleResult struct {
 	Seq    Seq
 	Result []byte
-	// Next is published to the same repository if the command settles the packet. It requires feature.NextPackets.
+	// Next is published to the same repository if the command settles the packet.
 	Next []PublishPacket
-	// These fields take effect under the same condition, and require feature.State. State replaces the repository's state unless it is
-	// nil. An empty slice deletes the state. CancelTimers applies before Next.
+	// These fields take effect under the same condition. State replaces the repository's state unless it is nil. An empty slice deletes the
+	// state. CancelTimers applies before Next.
 	State        []byte
 	CancelTimers []string
 	Sends        []Send

@@ -3,9 +3,9 @@ package repository
 import (
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // In a group with NewestBy, a packet replaces older waiting packets with the same value in that field. A publish command stores the values
@@ -74,7 +74,7 @@ func (s *supersession) revalue(priority Priority, p *record.Packet, found state.
 	switch {
 	case err != nil || v == nil && slices.Contains(s.gone[priority], seq): // a packet with a lower sequence may have just superseded this packet
 		return err
-	case found.Hash == record.ValueHash{} && (v == nil || v.Replaces == 0 || !m.state.Has(feature.SupersedeByAge)):
+	case found.Hash == record.ValueHash{} && (v == nil || v.Replaces == 0 || m.state.Replays(legacy.NoAges)):
 		return m.forgetValues(g, r, l, priority, seq-1, seq)
 	case v != nil && (v.Hash != found.Hash || m.isDelayed(dueMs)):
 		if err := m.deleteNewest(g, r, l, v); err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -19,6 +20,12 @@ func newCostlyCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 func newCombinedCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	return newClusterAt(t, feature.Newest, groups...)
 }
+
+// previousLevel is the level of the previous release, and the lowest at which a partition serves.
+const previousLevel = feature.Newest - 1
+
+// under returns the last level with an old rule. It is for tests of how today's rules treat what that level has stored.
+func under(rule legacy.Rule) uint64 { return uint64(rule) - 1 }
 
 // setLevel changes the feature level. A test about an older level calls it before it uses the partition.
 func (c *testCluster) setLevel(level uint64) {

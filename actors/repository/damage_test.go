@@ -132,7 +132,9 @@ func TestDamagedIndexKeysAreReported(t *testing.T) {
 
 func TestTruncatedCommandsStopTheReplica(t *testing.T) {
 	refused := func(data []byte) bool {
-		return testkit.Must(New(3, newMemState(), Options{CachedRepositories: 8, FilterBytes: 1 << 10})).Apply(1, 1, data, &Effects{}) != nil
+		r := newReplica(t, Options{CachedRepositories: 8, FilterBytes: 1 << 10})
+		r.apply(1, entry(1, settings(nil)))
+		return r.m.Apply(2, 1, data, &Effects{}) != nil
 	}
 	for i, add := range []func(*EntryBuilder){
 		publishOf("a", withID("id")),

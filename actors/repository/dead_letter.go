@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"encoding/binary"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // addDeadLetter stores a packet as a dead letter of the group. h holds the packet's attempts. The
@@ -19,20 +19,18 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 // addDeadLetterAt is addDeadLetter for a dead letter whose retention counts from the given log time.
 func (m *Machine) addDeadLetterAt(g *state.Group, r *state.Repo, priority Priority, x *record.Packet, reason Reason, h *record.HeadAttempts, atMs int64) error {
 	seq := x.Info.Seq
-	if g.Walk != nil {
-		if reason == ReasonExpired || reason == ReasonRetention || reason == ReasonParked {
-			if !m.state.Has(feature.InstantMarks) && g.WillPass(r.ID, x) {
-				return nil
-			}
-			if l, err := m.state.CachedLane(g, r); err != nil || m.skipIfMarked(g, r, l, priority, x) {
-				return err
-			}
+	if g.Walk != nil && (reason == ReasonExpired || reason == ReasonRetention || reason == ReasonParked) {
+		if m.state.ReplayPasses(g, r.ID, x) {
+			return nil
+		}
+		if l, err := m.state.CachedLane(g, r); err != nil || m.skipIfMarked(g, r, l, priority, x) {
+			return err
 		}
 	}
 	dropped, err := m.dropIfExpired(g, r, priority, x, reason)
 	// After a seek, the packet may still have a dead letter from its earlier delivery, which the new one replaces. That cannot lose the
-	// payload, because the packet itself is still stored. Below feature.KeptDeadLetters, it is also deleted if there is no new one.
-	if err == nil && g.Walk != nil && g.Dead > 0 && (!dropped || !m.state.Has(feature.KeptDeadLetters)) {
+	// payload, because the packet itself is still stored.
+	if err == nil && g.Walk != nil && g.Dead > 0 && (!dropped || m.state.Replays(legacy.ExpiryDeletesDead)) {
 		err = m.deleteDeadIfAny(g, r.ID, seq)
 	}
 	if dropped || err != nil {
@@ -42,7 +40,7 @@ func (m *Machine) addDeadLetterAt(g *state.Group, r *state.Repo, priority Priori
 		Reason: reason, Priority: priority, Attempts: h.Attempts, AtMs: atMs, AcceptedMs: x.AcceptedMs,
 		RedriveOf: x.RedriveOf, Ref: x.Ref, Failures: h.Failures, EarlierSeqs: x.EarlierSeqs,
 	}
-	if x.Info.DeliverAtMs > m.state.LogTimeMs && m.state.Has(feature.RedriveKeepsDelay) {
+	if x.Info.DeliverAtMs > m.state.LogTimeMs && !m.state.Replays(legacy.RedriveDropsDelay) {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil {
 			return err
@@ -146,7 +144,7 @@ func (m *Machine) loadDeadWithLane(g *state.Group, name string, seq Seq) (x *rec
 		return nil, nil, nil, err
 	}
 	r, l, err = m.loadFreedLane(g, []byte(name))
-	if err == nil && g.Cfg.OrderPolicy != OrderBlock && m.state.Has(feature.Finished) {
+	if err == nil && g.Cfg.OrderPolicy != OrderBlock && !m.state.Replays(legacy.LateUnblocking) {
 		err = m.unblockLane(g, []byte(name))
 	}
 	return &dead, r, l, err
@@ -163,7 +161,7 @@ func (m *Machine) discardDeadLetter(g *state.Group, repo string, seq Seq) (done 
 		m.unblockByDecision(g, r, l)
 		err = m.advanceCursor(g, r, l, l.BlockedPriority, seq)
 	}
-	if err != nil || !m.state.Has(feature.InstantMarks) {
+	if err != nil || m.state.Replays(legacy.LateMarks) {
 		return true, err
 	}
 	return true, m.storeDiscarded(g, r, l, x.Packet(seq))
@@ -198,10 +196,8 @@ func (m *Machine) redriveDeadLetter(g *state.Group, repo string, seq Seq) (done 
 		return false, err
 	}
 	if l.BlockedSeq == seq {
-		if m.state.Has(feature.RedriveInPlace) {
-			if err := m.redriveInPlace(g, r, l, x, seq); err != nil {
-				return false, err
-			}
+		if err := m.redriveInPlace(g, r, l, x, seq); err != nil {
+			return false, err
 		}
 		m.unblockByDecision(g, r, l)
 		l.Heads[l.BlockedPriority] = record.HeadAttempts{}

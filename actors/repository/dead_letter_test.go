@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -27,30 +26,28 @@ func TestDeadLetterKeepsAttemptsAndPriority(t *testing.T) {
 		"retention after a redrive":        {nil, 0, true, expireOf(9), ReasonRetention},
 		"redriven before a swept packet":   {nil, 0, true, sweepOf(9), ReasonRetention},
 	} {
-		for _, level := range []uint64{feature.RedriveInPlace - 1, feature.WorkerRecords} {
-			c, seq := newCluster(t), Seq(1)
-			c.do(together(settings(func(c *Config) { c.FeatureLevel = level }, nil, x.group), backfillOf(2, 1)))
-			c.publishOne("a", expiringIn(PriorityLow, x.ttlMs))
-			if x.redriven {
-				c.fail(2, "a")
-				c.redriveAll(2)
-				seq++
-			}
-			c.do(behind)
-			c.retry(2, "a")
-			c.now += 7 * day
-			c.do(x.end)
-			d, _, err := c.first().DeadLetter(2, []byte("a"), seq)
-			testkit.Equal(t, name, answer(d.Reason, d.Attempts, d.Error(), err), answer(x.want, uint32(1), "no", nil))
-			if x.group != nil {
-				testkit.Equal(t, name+": dead letters of the other group", c.deadSeqs(1), nil)
-			}
-			testkit.Equal(t, name+": the cursor has passed it", c.lane(2, "a").Cursors[PriorityLow] >= seq, true)
+		c, seq := newCluster(t), Seq(1)
+		c.do(together(settings(nil, nil, x.group), backfillOf(2, 1)))
+		c.publishOne("a", expiringIn(PriorityLow, x.ttlMs))
+		if x.redriven {
+			c.fail(2, "a")
 			c.redriveAll(2)
-			waiting, _ := c.depth(2)
-			testkit.Equal(t, name+": waiting after a redrive", waiting, [Priorities]uint64{PriorityLow: 2})
-			checkState(t, c.replicas[0])
+			seq++
 		}
+		c.do(behind)
+		c.retry(2, "a")
+		c.now += 7 * day
+		c.do(x.end)
+		d, _, err := c.first().DeadLetter(2, []byte("a"), seq)
+		testkit.Equal(t, name, answer(d.Reason, d.Attempts, d.Error(), err), answer(x.want, uint32(1), "no", nil))
+		if x.group != nil {
+			testkit.Equal(t, name+": dead letters of the other group", c.deadSeqs(1), nil)
+		}
+		testkit.Equal(t, name+": the cursor has passed it", c.lane(2, "a").Cursors[PriorityLow] >= seq, true)
+		c.redriveAll(2)
+		waiting, _ := c.depth(2)
+		testkit.Equal(t, name+": waiting after a redrive", waiting, [Priorities]uint64{PriorityLow: 2})
+		checkState(t, c.replicas[0])
 	}
 }
 

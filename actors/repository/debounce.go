@@ -1,14 +1,14 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // noteWait tracks which of the lane's superseding packets has waited longest, so that the debounce cannot delay that packet forever.
 func (m *Machine) noteWait(l *state.Lane, v *record.Valued) {
-	if longest := &l.LongestWait[v.Priority]; m.state.Has(feature.BoundedDebounce) && (longest.Seq == 0 || v.SinceMs <= longest.SinceMs) {
+	if longest := &l.LongestWait[v.Priority]; !m.state.Replays(legacy.EndlessDebounce) && (longest.Seq == 0 || v.SinceMs <= longest.SinceMs) {
 		*longest = record.Wait{Seq: v.Seq, SinceMs: v.SinceMs}
 	}
 }

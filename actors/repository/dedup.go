@@ -1,10 +1,10 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -19,9 +19,7 @@ func (m *Machine) rollBuckets() {
 	if n > 0 && m.state.LogTimeMs < m.state.Buckets[n-1].EndMs {
 		return
 	}
-	if !m.state.Has(feature.Managed) { // from then on, housekeeping must first move the ids of waiting packets
-		m.dropBuckets()
-	}
+	m.replayDropBuckets()
 	m.statsDirty = true
 	end := m.state.LogTimeMs + (m.bucketLifetimeMs()+maxBuckets-2)/(maxBuckets-1)
 	if n = len(m.state.Buckets); m.bucketsFull() {
@@ -44,15 +42,6 @@ func (m *Machine) bucketLifetimeMs() int64 {
 		kept = max(kept, g.Cfg.LongestTTL())
 	}
 	return int64(kept)
-}
-
-// dropBuckets deletes the default namespace's expired buckets.
-func (m *Machine) dropBuckets() {
-	for len(m.state.Buckets) > 0 && m.state.BucketExpired(&m.state.Buckets[0], m.state.LogTimeMs) {
-		m.deleteBucket(m.state.Buckets[0].ID)
-		m.state.Buckets = append(m.state.Buckets[:0], m.state.Buckets[1:]...)
-		m.statsDirty = true
-	}
 }
 
 // deleteBucket deletes a bucket's ids, results and finished repositories with range deletes.
@@ -110,7 +99,7 @@ func (m *Machine) writeID(repo string, id []byte, x record.ID) (b *state.DedupBu
 }
 
 func (m *Machine) encodeIDRecord(x record.ID) []byte {
-	if !m.state.Has(feature.KindInIDs) {
+	if m.state.Replays(legacy.NoKindInIDs) {
 		x.Kind = 0
 	}
 	m.vbuf = x.Append(m.vbuf[:0])

@@ -17,6 +17,9 @@
 //   - This package has the [Machine], which embeds its View and applies commands. Only these methods write: Apply,
 //     [Machine.Spill], [Machine.Detach], [Machine.SpillDetached], and [Machine.ImportIDs] (for load tests).
 //
+// Package internal/legacy and the files named replay_*.go have the rules of earlier releases, which only stored entries
+// need. Take each call of Replays as false to read today's rules.
+//
 // # What the caller must do
 //
 //   - Apply the entries of one partition in order, without gaps.

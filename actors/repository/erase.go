@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // eraseTraces removes what remains of a packet after it has left all lanes: its results, the
@@ -168,7 +168,7 @@ func (x *withdrawal) eraseFailuresOfDeleted(g *state.Group) error {
 // count of such records stays too high, which does not matter to the group's removal.
 func (x *withdrawal) eraseTakenOfDeleted(g *state.Group) error {
 	m := x.m
-	if g.Removal.Since == 0 || !g.ByKind() || !m.state.Has(feature.TakenCleanup) {
+	if g.Removal.Since == 0 || !g.ByKind() || m.state.Replays(legacy.TakenRemain) {
 		return nil
 	}
 	for priority := range Priority(Priorities) {

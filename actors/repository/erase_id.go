@@ -6,14 +6,13 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Several packets may have used one id. The state may have no record of those that were refused or were settled
 // long ago. Their bytes can still be in the log, in old database files, and in the spill records of
 // neighbouring packets. So an erase by id ends with commands that need no packet sequence.
 
-// AddEraseID adds one step of erasing a packet id. The outcome has only the tag and the entry's index set. It requires feature.EraseByID.
+// AddEraseID adds one step of erasing a packet id. The outcome has only the tag and the entry's index set.
 func (e *EntryBuilder) AddEraseID(x *EraseID, tag uint64) {
 	e.add(cmdEraseID, record.AppendUvarints(record.AppendBytes(record.AppendBytes(record.AppendUvarints(nil, tag), x.Repo), x.ID), x.Runs...))
 }
@@ -28,10 +27,10 @@ func (m *Machine) applyEraseID(body []byte) error {
 		return fmt.Errorf("decode erase of an id: %w", d.Err())
 	}
 	r, err := m.state.LoadRepo(x.Repo)
-	for i := 0; i < len(x.Runs) && err == nil && m.state.Has(feature.EraseByID); i++ {
+	for i := 0; i < len(x.Runs) && err == nil; i++ {
 		err = m.blankSpillAround(r, x.Runs[i])
 	}
-	if err != nil || !m.state.Has(feature.EraseByID) {
+	if err != nil {
 		return err
 	}
 	if len(x.ID) > 0 && m.state.ErasedIDs.Index(r.ID, x.ID) == 0 {

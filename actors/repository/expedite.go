@@ -51,7 +51,7 @@ type ExpediteOutcome struct {
 	Effect ExpediteEffect
 }
 
-// AddExpedite adds a command that requires feature.Tenants.
+// AddExpedite adds a command that ends a lane's wait, or promotes the lane.
 func (e *EntryBuilder) AddExpedite(x *Expedite) {
 	e.add(cmdExpedite, record.AppendBytes(record.AppendUvarints(nil, uint64(x.Group), uint64(x.Action), uint64(x.Seq), x.Before, x.Tag), x.Repo))
 }
@@ -71,7 +71,7 @@ func (m *Machine) applyExpedite(body []byte) error {
 }
 
 func (m *Machine) expedite(g *state.Group, x *Expedite) (ExpediteEffect, error) {
-	if g == nil || !m.state.Has(feature.Tenants) || !g.TakesRepo(string(x.Repo)) {
+	if g == nil || !g.TakesRepo(string(x.Repo)) {
 		return Unchanged, nil
 	}
 	r, l, err := m.state.LoadRepoLane(g, x.Repo)

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// tenantRecords returns the golden records of feature.Tenants.
+// tenantRecords returns the golden records of tenants and promotions.
 func tenantRecords() []goldenRecord {
 	g := record.Group{Cfg: DefaultGroupConfig("g"), Promoted: record.Promotions{{Repo: "acme/api", Through: 7}}}
 	g.Cfg.FairBy = "meta:customer"
@@ -91,13 +91,11 @@ func TestEndedBackoffKeepsTheDebounce(t *testing.T) {
 	}
 }
 
-func TestExpediteLeavesOtherNamespacesAndLevelsAlone(t *testing.T) {
-	for level, repo := range map[uint64]string{feature.Finished: "a", feature.Tenants: namespace.ID(7).Qualify("a")} {
-		c := newClusterAt(t, level, nil)
-		c.do(together(setNamespaceOf(7, 1, Limits{}), publishOf(repo, delayedPacket())))
-		for _, action := range []ExpediteAction{EndWait, Promote} {
-			testkit.Equal(t, fmt.Sprint(level, action), c.expedite(Expedite{Group: 1, Repo: []byte(repo), Action: action}), Unchanged)
-		}
+func TestExpediteLeavesOtherNamespacesAlone(t *testing.T) {
+	c, repo := newClusterAt(t, feature.Newest, nil), namespace.ID(7).Qualify("a")
+	c.do(together(setNamespaceOf(7, 1, Limits{}), publishOf(repo, delayedPacket())))
+	for _, action := range []ExpediteAction{EndWait, Promote} {
+		testkit.Equal(t, fmt.Sprint(action), c.expedite(Expedite{Group: 1, Repo: []byte(repo), Action: action}), Unchanged)
 	}
 }
 
@@ -126,17 +124,15 @@ func TestLaneHasTheTenantThatWasNamedLast(t *testing.T) {
 }
 
 func TestPacketOfAnotherKindNamesTheTenant(t *testing.T) {
-	for level, want := range map[uint64]string{feature.TenantHolds - 1: "", feature.TenantHolds: "acme"} {
-		c := newClusterAt(t, level, func(c *GroupConfig) { c.Filter = ofKinds("first") }, func(c *GroupConfig) { c.Filter = ofKinds("second") })
-		c.finishWalks()
-		c.do(publishOf("r", valued("first", "earlier", "")))
-		c.changeGroup(2, func(c *GroupConfig) { c.FairBy = "meta:v" })
-		c.do(publishOf("r", valued("first", "acme", "")))
-		testkit.Equal(t, "ready lanes before the second step", len(c.runnable(2)), 0)
-		c.replicas[0].restart()
-		c.do(publishOf("r", valued("second", "", "")))
-		testkit.Equal(t, "tenant of the second step", c.runnable(2)[0].Tenant, want)
-	}
+	c := newClusterAt(t, feature.Newest, func(c *GroupConfig) { c.Filter = ofKinds("first") }, func(c *GroupConfig) { c.Filter = ofKinds("second") })
+	c.finishWalks()
+	c.do(publishOf("r", valued("first", "earlier", "")))
+	c.changeGroup(2, func(c *GroupConfig) { c.FairBy = "meta:v" })
+	c.do(publishOf("r", valued("first", "acme", "")))
+	testkit.Equal(t, "ready lanes before the second step", len(c.runnable(2)), 0)
+	c.replicas[0].restart()
+	c.do(publishOf("r", valued("second", "", "")))
+	testkit.Equal(t, "tenant of the second step", c.runnable(2)[0].Tenant, "acme")
 }
 
 func TestWhoSharesTurns(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // timeIndexRecord is one record of an index by time.
@@ -141,7 +141,7 @@ func (m *Machine) expirePacket(r *state.Repo, priority Priority, seq Seq, drops 
 	if err := m.flushDrops(drops); err != nil {
 		return 0, err
 	}
-	if m.state.Has(feature.BoundedExpiry) && deadLetters == 0 {
+	if deadLetters == 0 && !m.state.Replays(legacy.UnboundedExpiry) {
 		// No group needs the packet. Dropping the oldest packet avoids a rewrite of its run, which
 		// would otherwise happen for each of thousands of packets that expire together.
 		return 0, m.dropOldest(r, priority)
@@ -198,9 +198,7 @@ func (m *Machine) expireInLane(g *state.Group, r *state.Repo, l *state.Lane, pri
 // with the number of its repository's groups, because the packet ends in each of them.
 func packetWeight(groups []*state.Group) int { return 1 + len(groups)/16 }
 
-// maxExpiredPerGrant limits how many expired packets of a priority one grant ends, because a lane
-// may have any number of them. Below feature.BoundedExpiry the limit applies only to groups with a time to
-// live.
+// maxExpiredPerGrant limits how many expired packets of a priority one grant ends, because a lane may have any number of them.
 const maxExpiredPerGrant = 16
 
 // expireHeadByGroupTTL ends a lane's head if the group's time to live has passed for it. Otherwise
@@ -220,7 +218,7 @@ func (m *Machine) expireHeadByGroupTTL(g *state.Group, r *state.Repo, l *state.L
 // the ready index: a lane's time there is not earlier than the arrival of its head.
 func (m *Machine) expireByGroupTTL(limit int) error {
 	for g := range m.state.BusyGroups() {
-		if g.Cfg.TimeToLiveMs == 0 || limit <= 0 || m.state.Has(feature.Queues) && m.state.IsEmpty(g) {
+		if g.Cfg.TimeToLiveMs == 0 || limit <= 0 || m.state.IsEmpty(g) && !m.state.Replays(legacy.VisitsAllGroups) {
 			continue
 		}
 		if err := m.storeTouched(); err != nil { // the index must include this entry's changes so far

@@ -1,15 +1,14 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// A group with ExpiryDelete drops a packet whose time has ended, instead of making it a dead letter. Such a group's time
-// to live may also exceed the cluster's retention. Neither rule checks the feature level, because a build below
-// feature.Queues cannot read the setting. From feature.ExtendedRetention on, that time to live also overrides a namespace's retention and
-// Config.RetentionBytes. The leader refuses such packets instead, before they fill the partition: see View.IsFullOfExtended.
+// A group with ExpiryDelete drops a packet whose time has ended, instead of making it a dead letter. Such a group's time to live also
+// overrides every retention, and Config.RetentionBytes. The leader refuses such a group's packets instead, before they fill the
+// partition: see View.IsFullOfExtended.
 
 // dropIfExpired records a packet as skipped if it needs no dead letter, and reports whether it did so. The caller
 // advances the cursor. A packet that Config.RetentionBytes ends before its time always needs a dead letter.
@@ -56,7 +55,7 @@ func (m *Machine) retainedUntilMs(g *state.Group, l *state.Lane, priority Priori
 // a longer time to live. Until then the packet also stays in the other groups.
 func (m *Machine) extendedRetentionMs(r *state.Repo, priority Priority, x *record.Packet) (forMs int64, err error) {
 	byBytes := m.state.OverRetentionBytes()
-	if byBytes && !m.state.Has(feature.ExtendedRetention) {
+	if byBytes && m.state.Replays(legacy.RetentionWins) {
 		return 0, nil
 	}
 	for _, g := range m.state.GroupsOf(r) {

@@ -52,16 +52,14 @@ func TestTimeToLiveOfADeletingGroupOutlastsTheRetention(t *testing.T) {
 		group            func(*GroupConfig)
 		ownRetentionMs   uint64
 		days, deadAtLast int
-		level            uint64
 	}{
-		"deletes":                     {deletingAfter(14 * day), 0, 14, 0, feature.Newest},
-		"has no time to live":         {deletingAfter(0), 0, 7, 0, feature.Newest},
-		"the namespace has retention": {deletingAfter(14 * day), 9 * day, 14, 0, feature.Newest},
-		"the same at an older level":  {deletingAfter(14 * day), 9 * day, 9, 0, feature.Queues},
-		"makes dead letters":          {func(g *GroupConfig) { g.TimeToLiveMs = 14 * day }, 0, 7, 1, feature.Newest},
+		"deletes":                     {deletingAfter(14 * day), 0, 14, 0},
+		"has no time to live":         {deletingAfter(0), 0, 7, 0},
+		"the namespace has retention": {deletingAfter(14 * day), 9 * day, 14, 0},
+		"makes dead letters":          {func(g *GroupConfig) { g.TimeToLiveMs = 14 * day }, 0, 7, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newClusterAt(t, x.level, x.group)
+			c := newClusterAt(t, feature.Newest, x.group)
 			c.setLimits(1, Limits{RetentionMs: x.ownRetentionMs})
 			c.publish("r", 1)
 			c.maintainFor(int64(x.days)*day-hour, hour)
@@ -79,17 +77,6 @@ func TestOtherGroupsRetentionEndsOnceTheDeletingGroupHasSettled(t *testing.T) {
 	testkit.Equal(t, "after 20 days", answer(c.outcome(2, 1), c.take(1, "r")), answer("waiting", []Seq{1}))
 	c.maintainFor(12*hour, hour)
 	testkit.Equal(t, "then", c.outcome(2, 1), "dead")
-}
-
-func TestRetentionByBytesLeavesDeadLettersInADeletingGroupAtAnOlderLevel(t *testing.T) {
-	for _, ageMs := range []int64{hour, 10 * day} {
-		c := newClusterAt(t, feature.Queues, deletingAfter(14*day))
-		c.publish("r", 1)
-		c.maintainFor(ageMs, hour)
-		c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel, c.RetentionBytes = feature.Queues, 1 }))
-		c.maintainFor(hour, hour)
-		testkit.Equal(t, fmt.Sprint("after ", ageMs), c.outcome(1, 1), "dead")
-	}
 }
 
 func TestRetentionByBytesPassesOverADeletingGroup(t *testing.T) {
@@ -159,7 +146,7 @@ func TestIdleQueuesCostNoReads(t *testing.T) {
 func TestMixedEntriesWithDeletingGroups(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 4)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2)), level: feature.Queues}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2)), level: previousLevel}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			for step := 0; step < 300 && !t.Failed(); step++ {
 				x.now += int64(x.oneOf(0, 0, 1, second, minute, 10*minute, 20*minute))

@@ -1,11 +1,9 @@
 package repository
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -69,19 +67,16 @@ func TestExpiryFromTheMiddleOfRuns(t *testing.T) {
 	}
 }
 
-// An older build rewrites the run and stores the next retained sequence. The replicas must agree.
-func TestExpiryOfTheOldestPacketByLevel(t *testing.T) {
-	for level, want := range map[uint64][]Seq{feature.BoundedExpiry - 1: {3, 6, 6}, feature.BoundedExpiry: {2, 2, 2}} {
-		c := newCluster(t)
-		c.do(settings(func(c *Config) { c.FeatureLevel = level }))
-		c.do(publishOf("a", livingFor(1), prioritized(PriorityLow), livingFor(2), prioritized(PriorityLow), prioritized(PriorityLow)))
-		c.publishOne("a", livingFor(3))
-		for _, first := range want {
-			c.now++
-			c.do(expireOf(9))
-			testkit.Equal(t, fmt.Sprint("first sequence at level ", level), c.first().cached("a").Priorities[PriorityNormal].First, first)
-		}
-		testkit.Equal(t, "retained", c.retainedSeqs("a"), []Seq{2, 4, 5})
-		replay(t, c)
+func TestExpiryOfTheOldestPacketRewritesNoRun(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil))
+	c.do(publishOf("a", livingFor(1), prioritized(PriorityLow), livingFor(2), prioritized(PriorityLow), prioritized(PriorityLow)))
+	c.publishOne("a", livingFor(3))
+	for range 3 {
+		c.now++
+		c.do(expireOf(9))
+		testkit.Equal(t, "first sequence", c.first().cached("a").Priorities[PriorityNormal].First, 2)
 	}
+	testkit.Equal(t, "retained", c.retainedSeqs("a"), []Seq{2, 4, 5})
+	replay(t, c)
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// From feature.Finished on, most unordered repositories need no expiry check (ADR 0043). The entry that settles the last
-// packet *finishes* the repository: one record in a dedup bucket replaces its own record, its lanes and its age record.
-// If the workers keep up, the store never sees those three. The bucket's range delete later forgets the repository.
+// Most unordered repositories need no expiry check (ADR 0043). The entry that settles the last packet *finishes* the repository: one
+// record in a dedup bucket replaces its own record, its lanes and its age record. If the workers keep up, the store never sees those
+// three. The bucket's range delete later forgets the repository.
 //
 // A finished repository is loaded like any other, so commands and queries need not know about it. If a command changes
 // it, storeTouched reopens it. So a repository is always in exactly one place.

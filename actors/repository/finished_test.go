@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/feature"
@@ -13,7 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// finishedRecords returns the golden records of feature.Finished.
+// finishedRecords returns the golden records of finished repositories.
 func finishedRecords() []goldenRecord {
 	keys := record.Keys{Partition: 258}
 	r := record.Repo{LastSeq: 7, Unchecked: true, ResultsUntilMs: 1_700_000_000_123}
@@ -53,11 +54,11 @@ type recordCounts struct{ written, deleted, gets, scans int }
 
 // countUnordered counts the records of 1,000 unordered packets, from publishing until they are forgotten. It omits the
 // records that all packets of an entry share, and those that the store's write buffer can omit while workers keep up.
-func countUnordered(t *testing.T, level uint64) (n recordCounts) {
+func countUnordered(t *testing.T) (n recordCounts) {
 	const packets = 1000
 	c := newCluster(t)
 	c.replicas = []*testReplica{newReplica(t, Options{})}
-	c.do(together(settings(func(c *Config) { c.FeatureLevel = level }, nil), backfillOf(1, 9)))
+	c.do(together(settings(nil, nil), backfillOf(1, 9)))
 	rep := c.replicas[0]
 	before := *rep.state
 	for i := range packets {
@@ -89,14 +90,13 @@ func countUnordered(t *testing.T, level uint64) (n recordCounts) {
 		}
 	}
 	testkit.Equal(t, "left", c.records(record.TableRepo, record.TableFinished, record.TableID, record.TableResult), []int{0, 0, 0, 0})
-	t.Logf("level %d, %d packets: %+v", level, packets, n)
+	t.Logf("%d packets: %+v", packets, n)
 	each := func(sum int) int { return (sum + packets/2) / packets }
 	return recordCounts{each(n.written), each(n.deleted), each(n.gets), each(n.scans)}
 }
 
 func TestRecordsOfAnUnorderedPacket(t *testing.T) {
-	testkit.Equal(t, "with expiry checks", countUnordered(t, feature.SupersedeByAge), recordCounts{written: 6, deleted: 4, gets: 4, scans: 3})
-	testkit.Equal(t, "finished", countUnordered(t, feature.Finished), recordCounts{written: 3, gets: 1})
+	testkit.Equal(t, "finished", countUnordered(t), recordCounts{written: 3, gets: 1})
 }
 
 // newFinishingCluster returns a partition at a level, with the groups 1 and 2 in a namespace. Group 2 takes no packet.
@@ -109,7 +109,7 @@ func newFinishingCluster(t *testing.T, level uint64, ns namespace.ID) *testClust
 	return c
 }
 
-// Below feature.Finished the same history leaves the repository in its own records, so the answers must be equal.
+// With legacy.NoFinishing the same history leaves the repository in its own records, so the answers must be equal.
 func TestFinishedRepositoryAnswersLikeAnyOther(t *testing.T) {
 	for name, then := range map[string]func(c *testCluster, ns namespace.ID, repo string, s Settle) any{
 		"nothing":               func(*testCluster, namespace.ID, string, Settle) any { return nil },
@@ -136,7 +136,7 @@ func TestFinishedRepositoryAnswersLikeAnyOther(t *testing.T) {
 		for _, ns := range []namespace.ID{namespace.Default, 7} {
 			t.Run(name, func(t *testing.T) {
 				var answers [2][]any
-				for i, level := range []uint64{feature.SupersedeByAge, feature.Finished} {
+				for i, level := range []uint64{under(legacy.NoFinishing), uint64(legacy.NoFinishing)} {
 					c := newFinishingCluster(t, level, ns)
 					repo, s := c.answerUnordered(ns, "id")
 					testkit.Equal(t, "records", c.records(record.TableRepo, record.TableFinished), []int{1 - i, i})
@@ -159,7 +159,7 @@ func TestFinishedRepositoryAnswersLikeAnyOther(t *testing.T) {
 
 func TestFinishedRepositoryOutlastsEveryGroupsResult(t *testing.T) {
 	for _, ns := range []namespace.ID{namespace.Default, 7} {
-		c := newFinishingCluster(t, feature.Finished, ns)
+		c := newFinishingCluster(t, feature.Newest, ns)
 		c.changeGroup(1, func(g *GroupConfig) { g.ResultTTLMs = day })
 		c.do(together(setGroupIn(ns, 3, nil), backfillOf(3, 9)))
 		repo, _ := c.answerUnordered(ns, "id")
@@ -175,7 +175,7 @@ func TestFinishedRepositoryOutlastsEveryGroupsResult(t *testing.T) {
 }
 
 func TestSearchListsFinishedRepositoriesInOrder(t *testing.T) {
-	c := newFinishingCluster(t, feature.Finished, namespace.Default)
+	c := newFinishingCluster(t, feature.Newest, namespace.Default)
 	want := []string{"a", "z"}
 	c.do(together(publishOf("a", packet("x")), publishOf("z", packet("x"))))
 	for i := range 12 { // in several buckets
@@ -193,7 +193,7 @@ func TestSearchListsFinishedRepositoriesInOrder(t *testing.T) {
 }
 
 func TestFinishedRepositoryIsFoundAfterTheFiltersAreLoaded(t *testing.T) {
-	c := newFinishingCluster(t, feature.Finished, namespace.Default)
+	c := newFinishingCluster(t, feature.Newest, namespace.Default)
 	repo, _ := c.answerUnordered(namespace.Default, "id")
 	c.replicas[0].restart()
 	for range 9 {
@@ -203,14 +203,14 @@ func TestFinishedRepositoryIsFoundAfterTheFiltersAreLoaded(t *testing.T) {
 }
 
 func TestDamagedFinishedRepositoryIsReported(t *testing.T) {
-	c := newFinishingCluster(t, feature.Finished, namespace.Default)
+	c := newFinishingCluster(t, feature.Newest, namespace.Default)
 	repo, _ := c.answerUnordered(namespace.Default, "id")
 	damageEachRecord(t, "Repo", c.replicas[0], nil, func(m *Machine, _ *Effects) error { _, _, err := m.Repo([]byte(repo)); return err })
 	damageEachRecord(t, "ReposByName", c.replicas[0], nil, func(m *Machine, _ *Effects) error { _, err := m.ReposByName(0, "", "", 9); return err })
 }
 
 func TestDeletedNamespaceLeavesNoFinishedRepository(t *testing.T) {
-	c := newFinishingCluster(t, feature.Finished, 7)
+	c := newFinishingCluster(t, feature.Newest, 7)
 	repo, _ := c.answerUnordered(7, "id")
 	c.stateOf(1, repo, 1)
 	c.do(dropNamespaceOf(7))
@@ -220,16 +220,16 @@ func TestDeletedNamespaceLeavesNoFinishedRepository(t *testing.T) {
 }
 
 func TestUnorderedPacketFromBeforeLevelFinishedIsForgotten(t *testing.T) {
-	c, repo := newFinishingCluster(t, feature.SupersedeByAge, namespace.Default), wire.UnorderedRepo("r", "id")
+	c, repo := newFinishingCluster(t, under(legacy.NoFinishing), namespace.Default), wire.UnorderedRepo("r", "id")
 	c.do(publishOf(repo, withID("id")))
-	c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 9, feature.Finished }))
+	c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 9, feature.Newest }))
 	testkit.Equal(t, "delivered, state", answer(c.take(1, repo), c.stateOf(1, repo, 1)), answer([]Seq{1}, StateDone))
 	c.maintainFor(2*hour, hour)
 	testkit.Equal(t, "records", c.records(record.TableRepo, record.TableLane, record.TableAge, record.TableExpiry, record.TableFinished), make([]int, 5))
 }
 
 func TestRepositoryFilterDropsFinishedRepositories(t *testing.T) {
-	c := newFinishingCluster(t, feature.Finished, namespace.Default)
+	c := newFinishingCluster(t, feature.Newest, namespace.Default)
 	c.do(publishOf("ordered", packet("x")))
 	c.replicas = c.replicas[:1]
 	const rounds, packets = 40, 1000

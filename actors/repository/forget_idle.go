@@ -1,15 +1,15 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// From feature.Queues on, a repository whose first packet has forget_idle ends like an unordered one: it is finished
-// (finished.go), or else checked (unordered.go). It differs in three ways:
+// A repository whose first packet has forget_idle ends like an unordered one: it is finished (finished.go), or else checked
+// (unordered.go). It differs in three ways:
 //
 //   - Its name does not show that it can be forgotten, and a later packet with that name may lack the flag. So each
 //     namespace stores the common prefix of such names (record.IdleNames). Every new repository with that prefix starts
@@ -21,10 +21,10 @@ import (
 func (m *Machine) beginRepo(ns *state.Namespace, r *state.Repo, p *commandPacket) {
 	if m.state.IsUnordered(r) {
 		m.beginUnordered(r, p.id)
-		r.Timed = m.state.Has(feature.Queues) && wire.ProvenanceOf(p.fields).IDWindowMs != 0
+		r.Timed = !m.state.Replays(legacy.NoIDWindows) && wire.ProvenanceOf(p.fields).IDWindowMs != 0
 		return
 	}
-	if !m.state.Has(feature.Queues) {
+	if m.state.Replays(legacy.NoIDWindows) {
 		return
 	}
 	name := []byte(namespace.Plain(r.ID))

@@ -259,7 +259,7 @@ func TestForgettingAmongMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 3)) {
 		seed := *modelFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: feature.Queues, moreRepos: int(seed%3) * 15, forgets: true}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: previousLevel, moreRepos: int(seed%3) * 15, forgets: true}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			heads, s := map[string]Seq{}, prepareSplit(x.testCluster, seed)
 			for step := 0; step < 200 && !t.Failed(); step++ {

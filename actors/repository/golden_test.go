@@ -265,8 +265,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 	}
 }
 
-// The trailers added with feature.StoredLevel survive a round trip, and a record without one decodes as
-// empty. Older builds ignore them.
+// The trailers added in release 0.2.0 survive a round trip, and a record without one decodes as empty. Older builds ignore them.
 func TestRecordsEndWithWhatFewHave(t *testing.T) {
 	type encoded interface {
 		Append([]byte) []byte

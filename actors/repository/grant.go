@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -41,12 +41,13 @@ func (m *Machine) applyGrant(kind byte, body []byte) error {
 	gid := GroupID(d.Uvarint())
 	q.repo, q.session, q.maxItems, q.maxBytes, q.leaseMs = d.Bytes(), d.Bytes(), readLimit(&d), d.Uvarint(), d.Uvarint()
 	q.worker, q.inTurn = m.decodeGrantWorker(&d), kind == cmdGrantInTurn
-	if m.state.Has(feature.Outlets) && d.More() {
+	if d.More() {
 		q.outlet = uint32(d.Uvarint())
 	}
 	if d.Err() != nil {
 		return fmt.Errorf("decode grant: %w", d.Err())
 	}
+	m.replayGrant(&q)
 	res, err := m.grantInGroup(m.state.Group(gid), &q)
 	if err != nil {
 		return err
@@ -85,7 +86,7 @@ func (m *Machine) grantLane(g *state.Group, q *grantRequest) (GrantResult, error
 	if err != nil {
 		return GrantResult{}, err
 	}
-	if r.LastSeq == 0 || m.state.Has(feature.Managed) && namespace.Of(q.repo) != g.Namespace.Cfg.ID {
+	if r.LastSeq == 0 || namespace.Of(q.repo) != g.Namespace.Cfg.ID && !m.state.Replays(legacy.NoNamespaces) {
 		return GrantResult{Code: Empty}, nil
 	}
 	l, err := m.state.LoadLane(g, r)
@@ -176,7 +177,7 @@ func (m *Machine) selectUnexpired(g *state.Group, r *state.Repo, l *state.Lane, 
 		if err != nil || expired == 0 {
 			return readyMs, err
 		}
-		if expiredHeads == maxExpiredPerGrant && (g.Cfg.TimeToLiveMs > 0 || m.state.Has(feature.BoundedExpiry)) {
+		if expiredHeads == maxExpiredPerGrant && (g.Cfg.TimeToLiveMs > 0 || !m.state.Replays(legacy.UnboundedExpiry)) {
 			return m.state.LogTimeMs, nil // the next grant or expire command continues
 		}
 		done, _, err := m.expireHeadByGroupTTL(g, r, l, priority)
@@ -260,7 +261,7 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	h := &l.Heads[priority]
 	if first := m.picked[0].Seq; h.Seq != first {
 		*h = record.HeadAttempts{Seq: first}
-		if !l.IsRedrivenInPlace(priority, first) || !m.state.Has(feature.RedriveResets) { // a redrive resets the attempts
+		if !l.IsRedrivenInPlace(priority, first) || m.state.Replays(legacy.RedriveKeepsExpired) { // a redrive resets the attempts
 			h.Attempts = l.Expired.Count(priority, first)
 		}
 	}
@@ -270,7 +271,7 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	l.LeaseMs, l.Dirty = leaseMs, true
 	if m.retriesForEver(g) {
 		l.LeaseEndMs = m.state.LogTimeMs + int64(leaseMs)
-	} else if leaseMs > LongLeaseMs && m.state.Has(feature.TimeLeft) {
+	} else if leaseMs > LongLeaseMs && !m.state.Replays(legacy.LeasesRestart) {
 		l.RenewedMs = m.state.LogTimeMs
 	}
 	if l.Session != string(session) { // a lane often keeps its worker: avoid the allocation
@@ -279,7 +280,7 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	*res = GrantResult{
 		Code: OK, Token: l.Token, Priority: priority, Attempt: h.Attempts,
 		Packets: m.keepPicked(), More: r.Priorities[priority].Last > l.LeaseLast || l.Redriven[priority] > 0,
-		Suspect: h.Failures.Newest().Silent, AnyOrder: m.state.Has(feature.Queues) && !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
+		Suspect: h.Failures.Newest().Silent, AnyOrder: !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
 		EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, Expired: l.Expired, Tenant: m.state.DeliveredTenant(g, r, l),
 	}
 	if l.ByKind {
@@ -297,7 +298,7 @@ func (m *Machine) updateMissed(r *state.Repo, l *state.Lane) {
 	before := m.picked[0].Seq - 1
 	if l.Ended[0].Token != 0 {
 		l.Missed = min(l.Missed, before)
-	} else if before > r.BaseSeq && l.Redriven == [Priorities]uint64{} && m.state.Has(feature.MissedSeqs) {
+	} else if before > r.BaseSeq && l.Redriven == [Priorities]uint64{} && !m.state.Replays(legacy.NoMissedSeqs) {
 		l.Missed = before
 	}
 }
@@ -309,13 +310,9 @@ func (m *Machine) keepPicked() []GrantedPacket {
 	return slices.Clip(m.eff.Results.items[from:])
 }
 
-// decodeGrantWorker reads the worker at the end of a grant. Below feature.WorkerRecords it returns nil, because
-// older builds ignore these bytes. Consecutive grants are usually for the same worker, and then
-// nothing is allocated.
+// decodeGrantWorker reads the worker at the end of a grant. Consecutive grants are usually for the same worker, and then nothing is
+// allocated.
 func (m *Machine) decodeGrantWorker(d *decode.Decoder) *Worker {
-	if !m.state.Has(feature.WorkerRecords) {
-		return nil
-	}
 	var name, version []byte
 	if d.More() {
 		name, version = d.Bytes(), d.Bytes()

@@ -46,18 +46,6 @@ func TestGrantLimits(t *testing.T) {
 	}
 }
 
-// Below feature.BoundedExpiry a grant must end all expired packets, as an older build does.
-func TestExpiredPacketsPerGrantByLevel(t *testing.T) {
-	for _, x := range []struct{ level, groupTTL, dead uint64 }{{feature.BoundedExpiry - 1, 0, 20}, {feature.BoundedExpiry - 1, hour, 16}, {feature.BoundedExpiry, 0, 16}} {
-		c := newCluster(t)
-		c.do(settings(func(c *Config) { c.FeatureLevel = x.level }, func(g *GroupConfig) { g.TimeToLiveMs = x.groupTTL }))
-		c.do(publishOf("a", slices.Repeat([]*PublishPacket{expiringPacket()}, 20)...))
-		c.now += second
-		c.grant(1, "a", 1)
-		testkit.Equal(t, fmt.Sprint(x), c.first().DeadLetterTotal(), x.dead)
-	}
-}
-
 // With packets of all priorities, 16 of 21 grants are high, 4 normal and 1 low, cycle after cycle.
 func TestPrioritiesOfALaneTakeTurns(t *testing.T) {
 	c := newCluster(t)
@@ -85,4 +73,12 @@ func TestPacketIsSuspectAfterAnExpiredLease(t *testing.T) {
 		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: kind, Failed: 1})
 		c.now += hour
 	}
+}
+
+func TestGrantEndsALimitedNumberOfExpiredPackets(t *testing.T) {
+	c := newClusterAt(t, feature.Newest, nil)
+	c.do(publishOf("a", slices.Repeat([]*PublishPacket{expiringPacket()}, 20)...))
+	c.now += second
+	c.grant(1, "a", 1)
+	testkit.Equal(t, "dead letters", c.first().DeadLetterTotal(), 16)
 }

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -27,18 +27,19 @@ func (m *Machine) applySetGroup(body []byte) error {
 			}
 			c.Start, c.StartMs, c.Filter, c.Stateful = g.Cfg.Start, g.Cfg.StartMs, g.Cfg.Filter, g.Cfg.Stateful // these cannot change
 			unblocks := g.Cfg.OrderPolicy.MayBlock() && c.OrderPolicy != g.Cfg.OrderPolicy && c.OrderPolicy != OrderBlock
-			if unblocks && g.Dead > 0 && m.state.Has(feature.Unblocking) {
+			if unblocks && g.Dead > 0 && !m.state.Replays(legacy.BlocksStay) {
 				m.eff.set(m.state.Keys.Parking(c.ID, ""), nil)
 			}
 			if c.FairBy != g.Cfg.FairBy {
 				g.Namespace.Selection.FairByChanged()
 			}
-			movesDebounce := g.Cfg.Newest != c.Newest || g.Cfg.TimeToLiveMs != c.TimeToLiveMs && m.state.Has(feature.BoundedDebounce)
-			if g.Cfg.DebounceMs|c.DebounceMs != 0 && movesDebounce && m.state.Has(feature.Superseding) {
+			movesDebounce := g.Cfg.Newest != c.Newest || g.Cfg.TimeToLiveMs != c.TimeToLiveMs && !m.state.Replays(legacy.EndlessDebounce)
+			if g.Cfg.DebounceMs|c.DebounceMs != 0 && movesDebounce && !m.state.Replays(legacy.NoSuperseding) {
 				m.reindexLanes(g)
 			}
-			compares := c.NewestBy != g.Cfg.NewestBy || c.StopSuperseded && !g.Cfg.StopSuperseded && m.state.Has(feature.SupersedeByAge)
-			if g.Cfg = c; compares {
+			compares := c.NewestBy != g.Cfg.NewestBy || c.StopSuperseded && !g.Cfg.StopSuperseded && !m.state.Replays(legacy.NoAges)
+			g.Cfg = c
+			if compares {
 				m.startCompare(g, TenantScope{})
 			}
 			m.endResumedHold(g)

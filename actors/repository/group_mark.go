@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 func revokeCauseOf(k MarkKind) RevokeCause {
@@ -18,8 +18,7 @@ func revokeCauseOf(k MarkKind) RevokeCause {
 	return RevokedBySeek
 }
 
-// AddMark adds a command that seeks or purges a group, or purges one of its tenants. Later maintenance commands move
-// the lanes. It requires feature.Managed.
+// AddMark adds a command that seeks or purges a group, or purges one of its tenants. Later maintenance commands move the lanes.
 func (e *EntryBuilder) AddMark(x *Mark) {
 	body := x.Append(record.AppendUvarints(nil, uint64(x.Group), x.Request))
 	if x.ResetsState {
@@ -42,11 +41,11 @@ func (m *Machine) applyMark(body []byte) error {
 		return fmt.Errorf("decode mark: %w", d.Err())
 	}
 	g := m.state.Group(x.Group)
-	if g == nil || !m.state.Has(feature.Managed) {
+	if g == nil {
 		return nil
 	}
 	if x.Scope.Tenant != "" {
-		if g.Cfg.FairBy == "" || !m.state.Has(feature.TenantPurgeMarks) {
+		if g.Cfg.FairBy == "" || m.state.Replays(legacy.NoTenantMarks) {
 			return nil
 		}
 		x.Scope.FairBy, x.Scope.Request, x.Scope.Counted = g.Cfg.FairBy, x.Request, min(x.Index, m.index-1)
@@ -60,16 +59,17 @@ func (m *Machine) applyMark(body []byte) error {
 	}
 	w.Requests = append(w.Requests[max(len(w.Requests)-MaxPendingMarks+1, 0):], x.Request)
 	w.Sought = w.Sought || x.Kind == MarkSeek
-	if m.startWalk(g, x); x.Kind == MarkSeek && g.IsWalking() && m.state.Has(feature.LateDoneGuards) {
+	m.startWalk(g, x)
+	if x.Kind == MarkSeek && g.IsWalking() && !m.state.Replays(legacy.UnguardedLateDone) {
 		w.SoughtIndex = m.index
 	}
 	m.touchGroup(g)
 	m.eff.Results.changedGroups = append(m.eff.Results.changedGroups, g.Cfg.ID)
-	if !m.state.Has(feature.InstantMarks) {
+	if m.state.Replays(legacy.LateMarks) {
 		return nil
 	}
 	m.restartGroupTTL(g)
-	if d.Tag(1) && m.state.Has(feature.State) { // a seek revokes all leases, so no worker keeps an old state
+	if d.Tag(1) && !m.state.Replays(legacy.NoState) { // a seek revokes all leases, so no worker keeps an old state
 		m.resetGroups = append(m.resetGroups, g)
 	}
 	return m.freeLeasedLanes(g)
@@ -78,7 +78,7 @@ func (m *Machine) applyMark(body []byte) error {
 // restartGroupTTL restarts the group's time to live at each step of an unfinished seek. A lane is not delivered until the seek has reached
 // it, so its packets could otherwise expire without a chance of delivery.
 func (m *Machine) restartGroupTTL(g *state.Group) {
-	if w := g.Walk; m.state.Has(feature.InstantMarks) && w.Sought && slices.ContainsFunc(w.Pending, func(x Mark) bool { return x.Kind == MarkSeek }) {
+	if w := g.Walk; w.Sought && slices.ContainsFunc(w.Pending, func(x Mark) bool { return x.Kind == MarkSeek }) && !m.state.Replays(legacy.LateMarks) {
 		w.SoughtMs = m.state.LogTimeMs
 	}
 }

@@ -1,8 +1,8 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A "grant ahead" (Grant.Grows) adds packets to a lane's open lease, so that they are sent while the worker still
@@ -34,7 +34,7 @@ func (m *Machine) growLease(g *state.Group, r *state.Repo, l *state.Lane, q *gra
 	}
 	// Picking stops at an expired or delayed packet, which the next ordinary grant handles.
 	_, _, err := m.pickAfter(g, r, l, priority, l.LeaseLast, q.maxAhead, q.maxBytes)
-	if err == nil && l.Valued > 0 && m.state.Has(feature.GrownSuccessors) { // successors may remain from an earlier NewestBy
+	if err == nil && l.Valued > 0 && !m.state.Replays(legacy.BlindGrowth) { // successors may remain from an earlier NewestBy
 		_, err = m.pickNewest(g, r, l, priority)
 	}
 	if err != nil || len(m.picked) == 0 {

@@ -1,12 +1,11 @@
 package repository
 
 import (
-	"bytes"
 	"cmp"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A hold stops a group's deliveries until UntilMs. Then one trial lease at a time is allowed. Each finished trial raises that number by one.
@@ -36,7 +35,7 @@ func isOutageTrial(charge *record.Charge, h *Hold) bool {
 // heldWith returns the groups that a hold of g stops, including g. An outage's first hold stops all groups of a shared limit. Each of them
 // then learns from its own trials whether the outage concerns it, so a group that keeps failing does not starve the others.
 func (m *Machine) heldWith(g *state.Group, failedTrial bool) []*state.Group {
-	if failedTrial && m.state.Has(feature.OwnTrials) {
+	if failedTrial && !m.state.Replays(legacy.SharedTrials) {
 		return []*state.Group{g}
 	}
 	return g.PoolMembers()
@@ -51,45 +50,7 @@ func holdLength(g *state.Group, askedMs uint64, failedAfterMs int64) uint64 {
 
 // endResumedHold ends a hold that began before the group was last resumed.
 func (m *Machine) endResumedHold(g *state.Group) {
-	if g.Account != nil && m.state.Has(feature.ResumeEndsHold) {
+	if g.Account != nil && !m.state.Replays(legacy.HoldDelaysPacket) {
 		g.Account.Merge(Loan{Hold: Hold{Resumes: g.Cfg.Resumes}})
 	}
-}
-
-// These constants limit the search for the packets that caused a hold. These packets were in flight together, so their delays
-// end at most the time heldDelaySpanMs before the hold ends.
-const heldDelaySpanMs, maxHeldDelays = 10 * minute, 1024
-
-// dropHeldDelays runs when the partition reaches feature.ResumeEndsHold. Below that level, a worker's request to hold the group also delayed the
-// packet itself. This function ends those delays, because the packets would otherwise keep waiting after a resume.
-func (m *Machine) dropHeldDelays(g *state.Group) error {
-	if g.Account == nil || g.Account.Loan.Hold.UntilMs <= m.state.LogTimeMs {
-		return nil
-	}
-	if err := m.storeTouched(); err != nil { // the scan must see the settlements of this entry
-		return err
-	}
-	untilMs := g.Account.Loan.Hold.UntilMs
-	fromMs, prefix := max(untilMs-heldDelaySpanMs, m.state.LogTimeMs+int64(g.Cfg.BackoffMaxMs)), len(m.state.Keys.GroupPrefix(record.TableReady, g.Cfg.ID))
-	for priority := Priority(0); priority < Priorities && fromMs <= untilMs; priority++ {
-		keys, err := m.state.ListKeys(bytes.Clone(m.state.Keys.Ready(g.Cfg.ID, priority, fromMs, "")), bytes.Clone(m.state.Keys.Ready(g.Cfg.ID, priority, untilMs+1, "")), maxHeldDelays)
-		if err != nil {
-			return err
-		}
-		for _, key := range keys {
-			name, ok := record.ReadyKeyRepo(key[prefix:])
-			if !ok {
-				return state.Corrupt(key, "ready index")
-			}
-			r, l, err := m.state.LoadRepoLane(g, name)
-			if err != nil {
-				return err
-			}
-			if at, ok := l.BackoffPriority(m.state.LogTimeMs); ok && int(l.Heads[at].Attempts) < len(l.Heads[at].Failures) { // the packet had an uncharged retry
-				l.Heads[at].NotBeforeMs, l.Dirty = m.state.LogTimeMs, true
-				m.touchLane(g, r, l)
-			}
-		}
-	}
-	return nil
 }

@@ -1,17 +1,17 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
 // applyHousekeep drops expired dedup buckets, at most limit idle producers, and at most limit old
 // fences.
 func (m *Machine) applyHousekeep(limit int) error {
-	if !m.state.Has(feature.Managed) {
-		m.dropBuckets()
+	if m.state.Replays(legacy.NoWaitingIDs) {
+		m.replayDropBuckets()
 	} else if err := m.retireBuckets(limit); err != nil {
 		return err
 	}
@@ -46,12 +46,10 @@ func (m *Machine) applyHousekeep(limit int) error {
 		}
 	}
 	m.dropFences(limit)
-	if m.state.Has(feature.InstantMarks) {
-		if err := m.updateRedrivenDeadlines(limit); err != nil {
-			return err
-		}
+	if err := m.updateRedrivenDeadlines(limit); err != nil {
+		return err
 	}
-	if m.state.Has(feature.LiveOutput) {
+	if !m.state.Replays(legacy.NoExpiryIndex) {
 		if err := m.runExpiries(limit); err != nil {
 			return err
 		}

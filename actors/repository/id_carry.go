@@ -20,7 +20,7 @@ func (m *Machine) storeCarry() {
 }
 
 // bucketsFull reports whether the default namespace has too many buckets of packet ids to open another. The newest bucket is then
-// extended. From feature.Managed on, it ignores expired buckets that await deletion, but at most maxBuckets of them.
+// extended. It ignores expired buckets that await deletion, but at most maxBuckets of them.
 func (m *Machine) bucketsFull() bool {
 	n := len(m.state.Buckets)
 	return n >= 2*maxBuckets || n >= maxBuckets && !m.state.BucketExpired(&m.state.Buckets[n-maxBuckets], m.state.LogTimeMs)

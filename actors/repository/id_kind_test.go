@@ -3,7 +3,7 @@ package repository
 import (
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -44,7 +44,7 @@ func TestPacketOfAnotherKindIsNoResend(t *testing.T) {
 		},
 	} {
 		for kind, want := range map[string][]string{"email": {"invoice", ""}, "": {"email", "invoice"}} {
-			c := newClusterAt(t, feature.KindInIDs, func(g *GroupConfig) { g.ResultTTLMs = 5 * hour })
+			c := newClusterAt(t, previousLevel, func(g *GroupConfig) { g.ResultTTLMs = 5 * hour })
 			c.publishOne("a", orderOfKind(kind, ""))
 			meanwhile(c, []byte(kind))
 			c.replicas[0].restart()
@@ -54,15 +54,15 @@ func TestPacketOfAnotherKindIsNoResend(t *testing.T) {
 }
 
 func TestIDFromBeforeTheUpdateHasNoKind(t *testing.T) {
-	c := newClusterAt(t, feature.QueueIDs, nil)
+	c := newClusterAt(t, under(legacy.NoKindInIDs), nil)
 	c.publishOne("a", orderOfKind("email", ""))
 	testkit.Equal(t, "below the level", len(c.differingKinds()), 0)
-	c.setLevel(feature.KindInIDs)
+	c.setLevel(previousLevel)
 	testkit.Equal(t, "at the level", len(c.differingKinds()), 0)
 }
 
 func TestRepeatedReceiptReportsTheKindAgain(t *testing.T) {
-	c := newClusterAt(t, feature.KindInIDs, nil)
+	c := newClusterAt(t, previousLevel, nil)
 	c.publishOne("a", orderOfKind("email", ""))
 	for _, kind := range []string{"email", "invoice"} {
 		for _, strip := range []bool{false, false, true} {
@@ -76,7 +76,7 @@ func TestRepeatedReceiptReportsTheKindAgain(t *testing.T) {
 }
 
 func TestCopyOfAnotherKindIsStored(t *testing.T) {
-	c := newClusterAt(t, feature.KindInIDs, nil)
+	c := newClusterAt(t, previousLevel, nil)
 	for _, x := range []struct {
 		what, kind, origin string
 		want               PublishResult

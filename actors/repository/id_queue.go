@@ -3,17 +3,17 @@ package repository
 import (
 	"crypto/sha256"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// From feature.QueueIDs on, the repositories of a wide FIFO queue (package fifoqueue) share the ids that have their own
-// window. They are all in one partition, so one entry both checks the id and stores the packet. Such an id has its usual
-// record, and a second one under the queue's prefix, which names the repository.
+// The repositories of a wide FIFO queue (package fifoqueue) share the ids that have their own window. They are all in one partition, so
+// one entry both checks the id and stores the packet. Such an id has its usual record, and a second one under the queue's prefix, which
+// names the repository.
 
 // queueID returns the name and the id of the second record. The name is empty if the packet's id counts only in its own
 // repository. That holds for a position, whose receipt is a sequence of that repository, and for a mirror's copy, whose
@@ -21,7 +21,7 @@ import (
 func (m *Machine) queueID(r *state.Repo, p *commandPacket) (name string, id []byte) {
 	plain := namespace.Plain(r.ID)
 	prefix := fifoqueue.WidePrefix(plain)
-	if prefix == "" || !m.state.Has(feature.QueueIDs) || p.flags&record.PacketHasPosition != 0 {
+	if prefix == "" || m.state.Replays(legacy.NoQueueIDs) || p.flags&record.PacketHasPosition != 0 {
 		return "", nil
 	}
 	if from := wire.ProvenanceOf(p.fields); from.IDWindowMs == 0 || len(from.Origin) > 0 {

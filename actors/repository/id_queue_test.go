@@ -16,7 +16,7 @@ const wideQueue = "sqs/q.fifo/queuewideabcdefgh/"
 
 func TestWideQueueSharesItsIDs(t *testing.T) {
 	for _, ns := range []namespace.ID{namespace.Default, 7} {
-		c := newClusterAt(t, feature.QueueIDs)
+		c := newClusterAt(t, previousLevel)
 		c.do(together(setNamespaceOf(ns, 1, Limits{}), setGroupIn(ns, 1, nil), backfillOf(1, 9)))
 		a, b, end := ns.Qualify(wideQueue+"a"), ns.Qualify(wideQueue+"b"), c.now+5*minute
 		duplicate := PublishResult{Code: Duplicate, Seq: 1, Repo: a}
@@ -35,16 +35,14 @@ func TestWideQueueSharesItsIDs(t *testing.T) {
 
 func TestOtherIDsCountInTheirRepository(t *testing.T) {
 	for name, x := range map[string]struct {
-		level  uint64
 		prefix string
 		packet *PublishPacket
 	}{
-		"below the level":  {feature.Queues, wideQueue, windowed("id", minute)},
-		"in another queue": {feature.QueueIDs, "sqs/q.fifo/abcdefgh/", windowed("id", minute)},
-		"without a window": {feature.QueueIDs, wideQueue, windowed("id", 0)},
-		"from a mirror":    {feature.QueueIDs, wideQueue, packetWith(&wire.PacketFields{PacketID: "id", IDWindow: time.Minute, Origin: "source/1"})},
+		"in another queue": {"sqs/q.fifo/abcdefgh/", windowed("id", minute)},
+		"without a window": {wideQueue, windowed("id", 0)},
+		"from a mirror":    {wideQueue, packetWith(&wire.PacketFields{PacketID: "id", IDWindow: time.Minute, Origin: "source/1"})},
 	} {
-		c := newClusterAt(t, x.level, withUnlimitedAttempts)
+		c := newClusterAt(t, feature.Newest, withUnlimitedAttempts)
 		c.publishOne(x.prefix+"a", windowed("id", minute))
 		testkit.Equal(t, name, c.publishOne(x.prefix+"b", x.packet), PublishResult{Seq: 1})
 	}

@@ -3,18 +3,17 @@ package repository
 import (
 	"cmp"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// A packet with a known id is normally a resend. There are three exceptions, which are accepted under a new
-// sequence from feature.IDReuse on:
+// A packet with a known id is normally a resend. There are three exceptions, which are accepted under a new sequence:
 //
 //   - A mirror's copy. The source cluster has already removed duplicates, using its own dedup window.
 //   - A packet with a content-derived id, if the earlier packet cannot provide the result that the sender wants.
-//   - From feature.QueueIDs on, a message of a FIFO queue, if the earlier packet has no id_window and is older than this one's.
+//   - A message of a FIFO queue, if the earlier packet has no id_window and is older than this one's.
 //
 // From feature.IDConflicts on, any other packet that differs from the id's first packet is a conflict, and a sender's packet is refused.
 // The leader refuses a settlement whose next packet would be one (View.FindConflict), but it cannot foresee a race, or check the target of
@@ -54,7 +53,8 @@ func (b *repoPublish) checkConflict(p *commandPacket, res PublishResult) (Publis
 // findDuplicate reports whether p is a duplicate, judging by its id. If the id has a record, the record is copied to *known.
 func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found bool, err error) {
 	m := b.m
-	if *known, found, err = m.state.FindID(b.r.ID, p.id, m.state.LogTimeMs); !found || !m.state.Has(feature.IDReuse) {
+	*known, found, err = m.state.FindID(b.r.ID, p.id, m.state.LogTimeMs)
+	if !found || m.state.Replays(legacy.NoIDReuse) {
 		return found, err
 	}
 	if known.Seq == 0 || b.by >= byTimer { // a timer passes its id on to its packet, even if another packet has taken the id since
@@ -108,7 +108,7 @@ func (b *repoPublish) isKnownCopy(p *commandPacket, origin wire.Place, known *re
 
 // rememberCopy is called before an id's record is replaced. If the record is that of a mirror's copy, the copy stays known by its origin.
 func (m *Machine) rememberCopy(r *state.Repo, id []byte, old *record.ID) {
-	if old.Origin.IsZero() || !m.state.Has(feature.MirrorCopies) {
+	if old.Origin.IsZero() || m.state.Replays(legacy.OneCopyPerID) {
 		return
 	}
 	x := record.ID{Seq: old.Seq, AtMs: m.state.LogTimeMs}
@@ -119,7 +119,7 @@ func (m *Machine) rememberCopy(r *state.Repo, id []byte, old *record.ID) {
 
 // limitReuse records when a packet's result expires, if its id is derived from its content. From then on, the same content is no duplicate.
 func (m *Machine) limitReuse(r *state.Repo, id []byte, seq Seq, untilMs int64) error {
-	if !m.state.Has(feature.IDReuse) || len(id) != wire.ContentIDLen {
+	if m.state.Replays(legacy.NoIDReuse) || len(id) != wire.ContentIDLen {
 		return nil
 	}
 	x, _, err := m.state.FindID(r.ID, id, m.state.LogTimeMs)
@@ -132,7 +132,7 @@ func (m *Machine) limitReuse(r *state.Repo, id []byte, seq Seq, untilMs int64) e
 
 // rememberLatest records a new packet as the latest with its NewestBy value. For each value, this starts at the first content-derived id.
 func (m *Machine) rememberLatest(g *state.Group, r *state.Repo, hash record.ValueHash, p *wire.Packet) error {
-	if !m.state.Has(feature.IDReuse) || m.state.IsUnordered(r) {
+	if m.state.Replays(legacy.NoIDReuse) || m.state.IsUnordered(r) {
 		return nil
 	}
 	id := state.LatestID(g, hash, p)

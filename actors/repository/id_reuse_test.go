@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -137,7 +138,7 @@ func TestCopyIsADuplicateOnlyOfTheSamePacket(t *testing.T) {
 
 // A mirror forwards by priority, so the copies with one id arrive in any order.
 func TestCopiesWithOneIDAreStoredOnceInAnyOrder(t *testing.T) {
-	c := newClusterAt(t, feature.QueueIDs, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	send := func(origins ...string) (got []string) {
 		for _, origin := range origins {
 			p := packetWith(&wire.PacketFields{PacketID: "id", Content: []byte(origin[:2]), Origin: origin})
@@ -172,7 +173,7 @@ func TestErasedIDStopsOnlyTheSameCopy(t *testing.T) {
 }
 
 func TestForgottenRepositoryRepeatsNoSequence(t *testing.T) {
-	for name, c := range map[string]*testCluster{"a new cluster": newCombinedCluster(t, nil), "an upgraded one": newClusterAt(t, feature.Superseding, nil)} {
+	for name, c := range map[string]*testCluster{"a new cluster": newCombinedCluster(t, nil), "an upgraded one": newClusterAt(t, under(legacy.ReusedSeqs), nil)} {
 		repo, last := wire.UnorderedRepo("r", "id"), Seq(0)
 		for range 3 {
 			x := c.do(publishOf(repo, packetWith(&wire.PacketFields{PacketID: "id"}))).Publish[0]

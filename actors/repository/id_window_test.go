@@ -17,7 +17,7 @@ func windowed(id string, ms int64) *PublishPacket {
 	return packetWith(&wire.PacketFields{PacketID: id, IDWindow: time.Duration(ms) * time.Millisecond})
 }
 
-// inBothNamespaces runs a test at feature.Queues, in the default namespace and in another. The group 1 takes every packet.
+// inBothNamespaces runs a test in the default namespace and in another. The group 1 takes every packet.
 func inBothNamespaces(t *testing.T, name string, run func(t *testing.T, c *testCluster, ns namespace.ID)) {
 	for _, ns := range []namespace.ID{namespace.Default, 7} {
 		t.Run(fmt.Sprint(name, " in ", ns), func(t *testing.T) {
@@ -138,25 +138,13 @@ func TestCancellationOutlastsALongIDWindow(t *testing.T) {
 	testkit.Equal(t, "state", c.stateOf(1, "r", 1), StateCancelled)
 }
 
-// An older build stores these fields without knowing them, and must reach the same state.
-func TestIDWindowAndForgetIdleAreIgnoredBelowTheirLevel(t *testing.T) {
-	c := newClusterAt(t, feature.Splits, nil)
-	p := packetWith(&wire.PacketFields{PacketID: "id", IDWindow: time.Second, ForgetIdle: true})
-	c.publishOne("r", p)
-	c.take(1, "r")
-	c.advanceTo(c.now + minute)
-	testkit.Equal(t, "receipt", c.publishOne("r", p).Code, Duplicate)
-	c.maintainFor(day, hour)
-	testkit.Equal(t, "records", c.records(record.TableRepo, record.TableNamespace, record.TableSharedBucket), []int{1, 0, 0})
-}
-
 // idWindow returns the packet's own id window, or 0.
 func (p *modelPacket) idWindow() int64 { return wire.ProvenanceOf([]byte(p.content)).IDWindowMs }
 
 func TestIDWindowsAgainstModel(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 5)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
-			m := newCostlyModel(t, *modelFirst+i, feature.Queues)
+			m := newCostlyModel(t, *modelFirst+i)
 			m.idWindows = true
 			for step := 0; step < 400 && !t.Failed(); step++ {
 				if m.step(); step%5 == 0 {

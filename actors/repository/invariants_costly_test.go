@@ -133,7 +133,7 @@ func (c *stateRecount) checkValues(g *state.Group, r *state.Repo, l *state.Lane)
 			}
 			continue
 		}
-		mayStay := l.LeaseCovers(v.Priority, seq) || !c.m.mayBeSuperseded(l, &v) || len(g.MarksFor(r, l)) > 0 || g.Cfg.NewestBy == ""
+		mayStay := l.LeaseCovers(v.Priority, seq) || c.m.replayKeepsFailed(l, &v) || len(g.MarksFor(r, l)) > 0 || g.Cfg.NewestBy == ""
 		peer := x.valued[x.newest[v.Hash].Seq]
 		for peer.Seq > seq && !peer.Outdates(&v) && !v.Outdates(&peer) {
 			peer = x.valued[peer.PeerSeq]

@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -250,7 +250,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		if c.inSharedBucket(name(), b) {
 			break
 		}
-		if n := len(c.m.state.Buckets); n > 2*maxBuckets || n > maxBuckets && !c.m.state.Has(feature.Managed) || n == 0 || b < c.m.state.Buckets[0].ID || b > c.m.state.Buckets[n-1].ID {
+		if n := len(c.m.state.Buckets); n > 2*maxBuckets || n > maxBuckets && c.m.state.Replays(legacy.NoWaitingIDs) || n == 0 || b < c.m.state.Buckets[0].ID || b > c.m.state.Buckets[n-1].ID {
 			c.t.Fatalf("bucket %d of %d: %+v", b, n, c.m.state.Buckets)
 		}
 	case record.TableSpill:

@@ -85,8 +85,8 @@ func (m *Machine) listKeptKeys(lower, upper []byte, limit int) (keys [][]byte, e
 	return keys, err
 }
 
-// AddDropKept adds a command that deletes a namespace's settled packets whose keep time has passed. The limit on
-// their number is approximate. The command requires feature.Managed.
+// AddDropKept adds a command that deletes a namespace's settled packets whose keep time has passed. The limit on their number is
+// approximate.
 func (e *EntryBuilder) AddDropKept(id namespace.ID, limit uint32) {
 	e.addNumbers(cmdDropKept, uint64(id), uint64(limit))
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -97,15 +96,6 @@ func TestFullBacklogEvictsUnclaimedPackets(t *testing.T) {
 	checkState(t, c.replicas[0])
 }
 
-func TestNothingIsEvictedBelowLevelManaged(t *testing.T) {
-	c := newCluster(t)
-	c.do(settings(backlogOf(1, 1<<20)))
-	c.setLevel(feature.Managed - 1)
-	c.publishRun("r", 1)
-	c.do(settings(nil, func(g *GroupConfig) { g.Start = StartLatest }))
-	testkit.Equal(t, "result", c.publishOne("r", packet("x")).Code, BacklogFull)
-}
-
 func TestNothingIsEvictedInVain(t *testing.T) {
 	c := newCluster(t)
 	c.do(together(selectionSettings(backlogOf(100, 20), ofKinds("a")), allowUntaken(1)))
@@ -126,17 +116,6 @@ func TestEvictionContinuesItsSearch(t *testing.T) {
 	testkit.Equal(t, "second attempt", codesOf(c.publishKinds("r", "b")), []Code{OK})
 	c.complete(1, "r", 1)
 	testkit.Equal(t, "after a settlement", answer(codesOf(c.publishKinds("r", "b")), c.retainedSeqs("r")[0]), answer([]Code{OK}, Seq(2)))
-}
-
-func TestNothingIsEvictedForAPacketThatTheDiskLimitRefuses(t *testing.T) {
-	c := newCluster(t)
-	c.do(together(selectionSettings(backlogOf(2, 1<<20), ofKinds("a")), setNamespaceOf(namespace.Default, 1, Limits{DiskBytes: 13})))
-	c.setLevel(feature.InstantMarks - 1) // from that level on, the disk limit evicts too
-	c.publishKinds("r", "b", "b")        // six bytes each
-	res := c.do(publishOf("r", kinded("a", "123")))
-	testkit.Equal(t, "too large", answer(codesOf(res), res.Evicted), answer([]Code{NamespaceFull}, 0))
-	res = c.do(publishOf("r", kinded("a", "12")))
-	testkit.Equal(t, "fits exactly", answer(codesOf(res), res.Evicted), answer([]Code{OK}, 1))
 }
 
 // Between packets of another kind, each kept packet has a range of its own, and its deletion rewrites the run.

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // prioritized returns a packet with the given priority.
@@ -165,18 +164,6 @@ func TestUncharged(t *testing.T) {
 	fail(busy, 2, 32*second)
 	fail(counts, 2, 0)
 	c.compare()
-}
-
-// Below feature.Uncharged, an uncharged settlement stops the replica, as it would stop an older build.
-func TestUnchargedWantsLevelUncharged(t *testing.T) {
-	r := newReplica(t, Options{})
-	data := entry(1, func(e *EntryBuilder) {
-		e.AddSettle(&Settle{Group: 1, Repo: []byte("a"), Token: 1, Kind: SettleRetry, Failed: 1, Uncharged: true})
-	})
-	r.m.state.Cfg.FeatureLevel = feature.StoredLevel
-	if err := r.m.Apply(1, 1, data, &r.eff); err == nil || r.m.AllowsUncharged() {
-		t.Errorf("applied at level %d: %v", feature.StoredLevel, err)
-	}
 }
 
 // A delayed high-priority packet is served at that priority once it is due, although the lane was

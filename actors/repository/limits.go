@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -118,7 +118,7 @@ func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, pri
 		return err
 	}
 	blocks := g.Cfg.Blocks(r.ID, ReasonBudget) && !m.state.MayStopNewer(g, l, &head)
-	if m.state.Has(feature.OverBudgetSkips) && !blocks { // nor does it park the lane
+	if !blocks && !m.state.Replays(legacy.OverBudgetBlocks) { // nor does it park the lane
 		return m.advanceCursor(g, r, l, priority, head.Info.Seq)
 	}
 	l.LeasePriority = priority // the priority that the order policy acts on
@@ -137,7 +137,7 @@ func (m *Machine) dischargeLease(g *state.Group, r *state.Repo, l *state.Lane, s
 		a.Trials -= min(a.Trials, 1)
 		if s.Kind == SettleDone || s.Kind == SettleDead {
 			a.Loan.Hold.Answers++
-		} else if h := &a.Loan.Hold; inOutage && m.state.Has(feature.LateTrials) {
+		} else if h := &a.Loan.Hold; inOutage && !m.state.Replays(legacy.NoLateTrials) {
 			failedAfterMs = h.UntilMs - int64(h.Epoch)
 		}
 	}
@@ -161,14 +161,14 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 		return err
 	}
 	// The tenant does not pay for an uncharged retry, so that an outage does not use up its quota.
-	free := s.Uncharged && m.state.Has(feature.TenantRefunds)
+	free := s.Uncharged && !m.state.Replays(legacy.TenantPaysRetries)
 	paysPackets, paysCost, reported := &t, &t, s.Cost
 	if free {
 		t.Meters.Refund(ResourcePackets, charge.AtMs, charge.Packets)
 		paysPackets = &tally{}
 	}
 	switch {
-	case free && g.Cfg.HasTenantBudget() && m.state.Has(feature.EqualCosts):
+	case free && g.Cfg.HasTenantBudget() && !m.state.Replays(legacy.UnequalCosts):
 		// A tenant's budget must cap what it takes from the group's. So both pay the reported cost, and neither pays the estimate.
 		reported = cmp.Or(reported, new(uint32))
 	case free:
@@ -192,7 +192,7 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 }
 
 // AddRecharge adds a command that makes an open lease count against the group's rate and budget from the current log time. Use it when a
-// lease is delivered again, because the work may start only then. It requires feature.ExactLimits.
+// lease is delivered again, because the work may start only then.
 func (e *EntryBuilder) AddRecharge(g GroupID, repo []byte, token Token) {
 	e.add(cmdRecharge, record.AppendBytes(record.AppendUvarints(nil, uint64(g), uint64(token)), repo))
 }
@@ -224,7 +224,7 @@ func (m *Machine) applyRecharge(body []byte) error {
 
 // loadLeasedLane returns the lane if its open lease has the given token, and nil otherwise. g may be nil.
 func (m *Machine) loadLeasedLane(g *state.Group, name []byte, token Token) (*state.Repo, *state.Lane, error) {
-	if g == nil || token == 0 || !m.state.Has(feature.ExactLimits) || !g.TakesRepo(string(name)) {
+	if g == nil || token == 0 || !g.TakesRepo(string(name)) {
 		return nil, nil, nil
 	}
 	r, l, err := m.state.LoadRepoLane(g, name)

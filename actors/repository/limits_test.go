@@ -101,18 +101,6 @@ func TestReportedDebtIsNotLentToOthers(t *testing.T) {
 	testkit.Equal(t, "free once the debt has expired", free(), 70)
 }
 
-func TestPacketAboveTheWholeBudgetIsDead(t *testing.T) {
-	for policy, want := range map[OrderPolicy][]any{OrderSkip: {1, OK}, OrderBlock: {1, Halted}, OrderPark: {3, Empty}} {
-		c := newClusterAt(t, feature.OverBudgetSkips-1, func(g *GroupConfig) { g.Budget, g.OrderPolicy = 100, policy })
-		c.do(publishOf("a", prioritized(PriorityLow), prioritized(PriorityLow), prioritized(PriorityLow)))
-		c.grantAtCost("a", 101)
-		c.borrowAll(1)
-		dead, _, _ := c.first().DeadLetter(1, []byte("a"), 1)
-		testkit.Equal(t, "dead letter", answer(dead.Reason, strings.Contains(dead.Error(), "costs 101")), answer(ReasonBudget, true))
-		testkit.Equal(t, "dead letters, next grant", answer(len(c.deadSeqs(1)), c.grantAtCost("a", 100)), want)
-	}
-}
-
 func TestPacketAboveTheWholeBudgetBlocksOnlyAStatefulGroup(t *testing.T) {
 	for stateful, want := range map[bool]Code{false: OK, true: Halted} {
 		c := newCostlyCluster(t, func(g *GroupConfig) { g.Budget, g.OrderPolicy, g.Stateful = 100, OrderBlock, stateful })
@@ -251,15 +239,23 @@ func TestPacketAboveTheBudgetStopsNoRepository(t *testing.T) {
 	}
 }
 
+func TestPacketAboveTheWholeBudgetIsDeadAndStopsNoOther(t *testing.T) {
+	for _, policy := range []OrderPolicy{OrderSkip, OrderBlock, OrderPark} {
+		c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.Budget, g.OrderPolicy = 100, policy })
+		c.do(publishOf("a", prioritized(PriorityLow), prioritized(PriorityLow), prioritized(PriorityLow)))
+		c.grantAtCost("a", 101)
+		c.borrowAll(1)
+		dead, _, _ := c.first().DeadLetter(1, []byte("a"), 1)
+		testkit.Equal(t, "dead letter", answer(dead.Reason, strings.Contains(dead.Error(), "costs 101")), answer(ReasonBudget, true))
+		testkit.Equal(t, "dead letters, next grant", answer(len(c.deadSeqs(1)), c.grantAtCost("a", 100)), answer(1, OK))
+	}
+}
+
 func TestUnstartedPacketsAreRefunded(t *testing.T) {
 	c := limitedCluster(t, func(g *GroupConfig) { g.RateLimit = 20 })
-	c.setLevel(feature.UnstartedRefund - 1)
-	for _, want := range []uint64{7, 7 + 2} { // first below feature.UnstartedRefund, then at the newest level
-		token := c.mustGrant(1, "a", 7).Token
-		for range 2 {
-			c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleRelease, Unstarted: 5}))
-		}
-		testkit.Equal(t, "used", c.allowance().Used[ResourcePackets], want)
-		c.setLevel(feature.Newest)
+	token := c.mustGrant(1, "a", 7).Token
+	for range 2 {
+		c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleRelease, Unstarted: 5}))
 	}
+	testkit.Equal(t, "used", c.allowance().Used[ResourcePackets], 2)
 }

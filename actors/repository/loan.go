@@ -8,7 +8,6 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Two commands transfer a share: Lend in the home, then Borrow in the partition. Returning a share uses the
@@ -25,7 +24,7 @@ type Lend struct {
 }
 
 // AddLend adds a command for the partition that lends a group's limits. The command raises another partition's part to x.Want, as far as
-// the limits have room. It requires feature.ExactLimits.
+// the limits have room.
 func (e *EntryBuilder) AddLend(x *Lend) {
 	e.add(cmdLend, x.Want.Append(x.Used.Append(x.Loan.Append(record.AppendUvarints(nil, uint64(x.Group), uint64(x.Partition))))))
 }
@@ -76,8 +75,8 @@ type Borrow struct {
 // KeepAll is a value for Borrow.Keep. It lets the partition keep all that it has borrowed.
 var KeepAll = Amount(slices.Repeat([]uint64{math.MaxUint64}, Resources))
 
-// AddBorrow adds a command that updates this partition's loan of a group's limits, and gives up any unused amount above x.Keep. The lending
-// partition learns of that with the next Lend command. The command requires feature.ExactLimits.
+// AddBorrow adds a command that updates this partition's loan of a group's limits, and gives up any unused amount above x.Keep. The
+// lending partition learns of that with the next Lend command.
 func (e *EntryBuilder) AddBorrow(x *Borrow) {
 	keep := x.Keep.Inverted()
 	e.add(cmdBorrow, keep.Append(x.Loan.Append(record.AppendUvarints(nil, x.Group))))
@@ -105,7 +104,7 @@ func (m *Machine) applyBorrow(body []byte) error {
 // mergeIntoAccount updates this partition's copy of a group's loan, and returns the group. It returns nil if the command has no effect.
 func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*state.Group, error) {
 	g := m.state.Group(id)
-	if g == nil || !m.state.Has(feature.ExactLimits) {
+	if g == nil {
 		return nil, nil
 	}
 	if err := m.openAccount(g); err != nil {

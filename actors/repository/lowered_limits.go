@@ -1,9 +1,9 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // This file maintains Namespace.Lowered, from which the workers' room is counted: see internal/state/workers_room.go.
@@ -19,7 +19,7 @@ func isStricter(now, old *Limits) bool {
 
 // noteLowered records what a namespace stores, after one of its limits was lowered.
 func (m *Machine) noteLowered(ns *state.Namespace) {
-	if m.state.Has(feature.LoweredLimits) {
+	if !m.state.Replays(legacy.NoLoweredLimits) {
 		ns.Lowered = record.LoweredLimits{AtMs: max(m.state.LogTimeMs, 1), Packets: ns.Counts.Packets(), Bytes: limitedBytes(ns)}
 		m.touchNamespace(ns)
 	}

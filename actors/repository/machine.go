@@ -119,7 +119,7 @@ func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
 	m.state.DefaultNamespace.Counts = &m.state.Stats.PacketCounts
 	m.state.Namespaces = state.NamespaceCache{Expanded: map[namespace.ID]*state.Namespace{}, MaxQueued: cmp.Or(max(opt.ExpandedNamespaces, 0), 448)}
 	m.state.Cfg.Version = 0      // so that any configure command is newer
-	m.state.Cfg.FeatureLevel = 1 // until that command, a node of an older build may apply the same entries
+	m.state.Cfg.FeatureLevel = 1 // as in every release, whose entries may precede that command
 	loads := []func() error{m.loadMeta, func() error { return m.loadNamespaces(opt.Only) }, m.loadSharedBuckets, m.initRepoFilter}
 	if opt.Only.Group == 0 {
 		loads = append(loads, m.loadFences, m.loadOldestKept, m.findNextDue)

@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// This file has the commands of TestMixedEntries that need level 11.
+// This file has the commands of TestMixedEntries for limits, superseding, output and unordered packets.
 
-func (x *mixedRun) isCostly() bool { return x.level >= feature.ExactLimits }
+func (x *mixedRun) isCostly() bool { return !x.plain }
 
 func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 	c.NewestBy = []string{"", "repo", "kind", "kind", "meta:v", "meta:v"}[x.rng.IntN(6)]
@@ -19,16 +18,14 @@ func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 		c.DebounceMs, c.DebounceMaxMs, c.StopSuperseded = x.oneOf(0, 0, second, hour), x.oneOf(0, minute), x.rng.IntN(3) == 0
 	}
 	c.RateLimit, c.RatePeriodMs, c.Budget, c.MaxInFlight = x.oneOf(0, 0, 0, 5), x.oneOf(0, minute), x.oneOf(0, 0, 0, 10), x.oneOf(0, 0, 0, 2)
-	if x.level >= feature.Queues && x.rng.IntN(2) == 0 {
+	if x.rng.IntN(2) == 0 {
 		deletingAfter(x.oneOf(0, 20*minute, 3*hour))(c)
 		c.MaxAttempts = x.oneOf(0, 1)
 	}
-	if x.level >= feature.Tenants {
-		c.FairBy = []string{"", "owner", "meta:v"}[x.rng.IntN(3)]
-		known, _ := x.first().GroupByID(c.ID)
-		c.Shared, c.Joins = known.Shared, known.Joins
-		addLevelTenantsLimits(c, x.rng)
-	}
+	c.FairBy = []string{"", "owner", "meta:v"}[x.rng.IntN(3)]
+	known, _ := x.first().GroupByID(c.ID)
+	c.Shared, c.Joins = known.Shared, known.Joins
+	addLevelTenantsLimits(c, x.rng)
 }
 
 const mixedUnorderedIDs = 3

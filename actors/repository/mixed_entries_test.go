@@ -40,6 +40,7 @@ type mixedRun struct {
 	moreRepos int  // in each namespace, beyond two
 	forgets   bool // every packet has forget_idle, and some have an id_window
 
+	plain         bool // the commands of mixed_costly_test.go are not used
 	purgesTenants bool // half of the marks purge a tenant, and no packet has a delay
 	effects       bool // the commands of mixed_effects_test.go are used too
 }
@@ -48,12 +49,12 @@ func TestMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 8)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
 			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2))}
-			x.level = []uint64{feature.Managed, feature.ExactLimits, feature.SupersedeByAge, feature.Tenants}[(*modelFirst+i)%4]
+			x.level, x.plain = previousLevel, (*modelFirst+i)%4 == 0
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			for step := 0; step < 300 && !t.Failed(); step++ {
 				x.now += int64(x.oneOf(0, 0, 1, 1, second, second, minute, 10*minute))
-				if step == 200 && x.isCostly() {
-					x.level = feature.Tenants
+				if step == 200 {
+					x.level = feature.Newest
 					x.do(x.configure())
 				}
 				if x.runEntry(); x.isCostly() && x.rng.IntN(4) == 0 {

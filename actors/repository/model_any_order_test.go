@@ -7,12 +7,11 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// This file extends the model of model_newest_test.go with packets that are done ahead, done late or returned, and with the
-// other rules of feature.Queues for leases. model_combined_test.go mixes them with the commands of operators.
+// This file extends the model of model_newest_test.go with packets that are done ahead, done late or returned, and with the other rules
+// for the leases of SQS. model_combined_test.go mixes them with the commands of operators.
 
 // modelDelivery is a packet under a lease.
 type modelDelivery struct {
@@ -25,7 +24,6 @@ type modelAnyOrder struct {
 	granted   []modelDelivery
 	doneUnder []modelDelivery
 
-	oldSeekIn    uint64                  // the entry of the last seek below feature.LateDoneGuards
 	returnedFrom Seq                     // the worker has given up the open lease's packets from here on
 	expiries     map[*modelPacket]uint32 // the attempts that expired leases have counted for a packet, with unlimited attempts
 	leaseExpired *record.ExpiredLeases   // from the grant that opened the lease; the leader uses it for the added packets too
@@ -35,7 +33,7 @@ func TestAnyOrderAgainstModel(t *testing.T) {
 	seeds, seen := uint64(cmp.Or(*modelSeeds, 9)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newCostlyModel(t, seed, feature.Queues)
+			m := newCostlyModel(t, seed)
 			m.sel.seen, m.anyOrder = seen, true
 			m.grows = seed%3 != 0 // few groups then have limits, which allow only one packet in a lease
 			for range 250 {
@@ -96,7 +94,7 @@ func (m *referenceModel) settleLate(r *modelRepo, g GroupID, x modelDelivery) {
 	m.addResult(&s, x.p)
 	m.addCostlySettlement(r, &s)
 	m.run(modelCommand{settleOf(s), func(res *Results) {
-		if got, want := res.Settles[0].Code, m.expectLate(r, &s, x.p, res.Settles[0].Code); got != want {
+		if got, want := res.Settles[0].Code, m.expectLate(r, &s, x.p); got != want {
 			m.t.Fatalf("entry %d settles %+v: got %v, want %v", m.index(), s, got, want)
 		}
 		res.Settles = nil
@@ -105,9 +103,7 @@ func (m *referenceModel) settleLate(r *modelRepo, g GroupID, x modelDelivery) {
 
 func (m *referenceModel) addResult(s *Settle, p *modelPacket) {
 	left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, IDHasWindow: p.idWindow() != 0, Data: fmt.Appendf(nil, "result of %d", p.seq)}
-	if m.level() >= feature.LateDoneGuards {
-		left.Origin = p.origin()
-	}
+	left.Origin = p.origin()
 	s.Results = append(s.Results, SettleResult{Seq: p.seq, Result: left.Append(nil)})
 }
 
@@ -163,9 +159,8 @@ func (l *modelLane) repeatsAhead(s *Settle) bool {
 	})
 }
 
-// expectLate returns the expected code of a late settlement of a packet that its lease had. Below feature.LateDoneGuards, the Machine
-// may accept or refuse it after a seek.
-func (m *referenceModel) expectLate(r *modelRepo, s *Settle, p *modelPacket, got Code) Code {
+// expectLate returns the expected code of a late settlement of a packet that its lease had.
+func (m *referenceModel) expectLate(r *modelRepo, s *Settle, p *modelPacket) Code {
 	l := r.lanes[s.Group]
 	switch {
 	case l.again(s) == OK:
@@ -178,9 +173,7 @@ func (m *referenceModel) expectLate(r *modelRepo, s *Settle, p *modelPacket, got
 	case uint64(s.Token) <= l.group.soughtIn:
 		m.sel.seen["done late before a seek"]++
 		return Stale
-	case got == Stale && uint64(s.Token) <= l.oldSeekIn:
-		return Stale
-	case uint64(s.Token) < r.packets[cmp.Or(p.first, p.seq)-1].index && (m.level() < feature.LateDoneGuards || !l.remembers(s.Token)): // the lease grew
+	case uint64(s.Token) < r.packets[cmp.Or(p.first, p.seq)-1].index && !l.remembers(s.Token): // the lease grew
 		return Stale
 	case m.takeFromLease(l, p):
 		m.revoke(l, p.priority)
@@ -237,7 +230,7 @@ func (m *referenceModel) settleReturned(l *modelLane, s *Settle, rest []*modelPa
 }
 
 func (m *referenceModel) isReturned(l *modelLane, seq Seq) bool {
-	return l.returnedFrom != 0 && seq >= l.returnedFrom && m.level() >= feature.StableReturns
+	return l.returnedFrom != 0 && seq >= l.returnedFrom
 }
 
 // takeFromLease is called before a packet leaves its lane, and reports whether that must end the lease. A packet that the
@@ -265,10 +258,6 @@ func (m *referenceModel) countExpiry(l *modelLane, s *Settle, rest []*modelPacke
 
 // resetAttempts is called for each lane at a seek. The seek resets all attempts, and its packets must run under a later lease.
 func (m *referenceModel) resetAttempts(l *modelLane) {
-	if m.level() < feature.LateDoneGuards {
-		l.oldSeekIn = m.index()
-		return
-	}
 	for p := range l.expiries {
 		if l.settled[p.seq] == "" && !p.gone {
 			m.sel.seen["sought after expired leases"]++
@@ -282,9 +271,7 @@ func (m *referenceModel) resetAttempts(l *modelLane) {
 func (m *referenceModel) dropExpired(r *modelRepo, l *modelLane, p *modelPacket) {
 	r.lose(l, p, m.now)
 	l.lost[p.seq] = modelLoss{}
-	if _, dead := l.dead[p.seq]; dead && m.level() >= feature.KeptDeadLetters {
+	if _, dead := l.dead[p.seq]; dead {
 		m.sel.seen["dead letter outlives its replay"]++
-	} else {
-		delete(l.dead, p.seq)
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -51,7 +50,7 @@ func (r *modelRepo) copiesOf(seq Seq) (list []*modelPacket) {
 
 // knows reports whether an id is known at a time.
 func (m *referenceModel) knows(r *modelRepo, x modelID, now int64) bool {
-	return x.until > now || m.first().state.Has(feature.Managed) && x.seq != 0 && r.packets[x.seq-1].idWindow() == 0 &&
+	return x.until > now || x.seq != 0 && r.packets[x.seq-1].idWindow() == 0 &&
 		slices.ContainsFunc(r.copiesOf(x.seq), func(p *modelPacket) bool { return !p.gone && !m.isOnlyKept(r, p) })
 }
 
@@ -66,7 +65,7 @@ func (r *modelRepo) idChecksum(x modelID) uint32 {
 func (m *referenceModel) retireIDs() {
 	for _, r := range m.repos {
 		for id, x := range r.ids {
-			if m.first().state.Has(feature.Managed) && !m.knows(r, x, m.now) && (r.hasDeadLetter(x.seq) || !r.packets[x.seq-1].gone) {
+			if !m.knows(r, x, m.now) && (r.hasDeadLetter(x.seq) || !r.packets[x.seq-1].gone) {
 				r.cancels.retired[id] = true
 			}
 		}
@@ -258,7 +257,7 @@ func TestCancelAndEraseAgainstModel(t *testing.T) {
 	for seed := range uint64(cmp.Or(*modelSeeds, 6)) {
 		t.Run(fmt.Sprint(seed+*modelFirst), func(t *testing.T) {
 			seed += *modelFirst
-			m := newModelIn(t, seed, []namespace.ID{namespace.Default, namespace.Default, modelNamespace}[seed%3], startLevel(seed, feature.Managed))
+			m := newModelIn(t, seed, []namespace.ID{namespace.Default, namespace.Default, modelNamespace}[seed%3], startLevel(seed))
 			m.withdraws = true
 			for step := 0; step < 400 && !t.Failed(); step++ {
 				if m.step(); step%5 == 0 {

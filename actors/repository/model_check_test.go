@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -93,9 +92,7 @@ func (m *referenceModel) compareGrant(r *modelRepo, g GroupID, got *GrantResult,
 		if n := l.leaseExpired.Count(got.Priority, p.seq); (i > 0 || grown) && n != l.expiries[p] {
 			m.t.Fatalf("entry %d grants %q/%d to %d after %d expired leases, want %d", m.index(), r.name, p.seq, g, n, l.expiries[p])
 		}
-		if !grown || m.level() >= feature.GrownSuccessors {
-			m.checkReplaces(r, l, &got.Packets[i])
-		}
+		m.checkReplaces(r, l, &got.Packets[i])
 		if m.isWithdrawnLater(p) {
 			continue // its payload is gone by now
 		}
@@ -390,7 +387,7 @@ func (m *referenceModel) checkResults(x *Machine, r *modelRepo, g GroupID) error
 	}
 	for seq, want := range l.results {
 		got, ok, err := x.ResultOf(g, []byte(r.name), seq, 0)
-		if m.instantMarks() && l.group.sought && !ok && err == nil {
+		if l.group.sought && !ok && err == nil {
 			continue // a seek may have deleted the result
 		}
 		if err != nil || ok != (want.until > x.LogTime()) || ok && (string(got.Data) != want.text || got.UntilMs != want.until) {
@@ -428,9 +425,9 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 	want := PacketStatus{State: StateDone, Seq: p.seq}
 	if !last.gone && l.settled[last.seq] == "" && l.blocked != last.seq {
 		want = PacketStatus{State: StateWaiting, Seq: last.seq}
-	} else if m.instantMarks() && m.checkLoss(l, p, &got) {
+	} else if m.checkLoss(l, p, &got) {
 		return err
-	} else if m.instantMarks() && l.group.sought && l.results[p.seq].until > x.LogTime() {
+	} else if l.group.sought && l.results[p.seq].until > x.LogTime() {
 		return err // a seek may have deleted the result
 	} else if m.first().state.Group(g).Walk != nil && l.results[p.seq].until > x.LogTime() {
 		testkit.Equal(m.t, "state with a result", got.State, StateDone)

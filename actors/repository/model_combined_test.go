@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -29,7 +28,7 @@ func TestCombinationsAgainstModel(t *testing.T) {
 	seeds, seen := uint64(cmp.Or(*modelSeeds, 10)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newCostlyModel(t, seed, feature.Queues)
+			m := newCostlyModel(t, seed)
 			m.sel.seen, m.anyOrder, m.mirrors, m.grows, m.stepsToRise = seen, true, true, true, 20
 			m.run(m.setKeep(m.anyOf(0, 2*modelRetention, 2*modelRetention)))
 			for range 40 {
@@ -126,9 +125,7 @@ func (m *referenceModel) mirror(r *modelRepo) modelCommand {
 	}
 	if x == nil || x.storedAt+hour <= m.now || m.rng.IntN(4) > 0 {
 		id, origin := fmt.Sprint("copy", m.rng.IntN(6)), uint64(1_000_000+m.n)
-		if m.level() < feature.MirrorCopies { // a cancel or a result can make a repeated id hide the next copy
-			id = fmt.Sprint("old", m.n)
-		} else if m.rng.IntN(4) == 0 { // later packets of the source have overtaken it
+		if m.rng.IntN(4) == 0 { // later packets of the source have overtaken it
 			origin = uint64(1 + m.n)
 		}
 		x = &modelCopy{it: m.foreignPacket(id, wire.PacketFields{Origin: wire.FormatPlace("source", origin)})}

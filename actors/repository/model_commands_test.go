@@ -22,7 +22,8 @@ type modelCommand struct {
 // run applies commands as one entry.
 func (m *referenceModel) run(list ...modelCommand) {
 	m.t.Helper()
-	if m.runChecked(list...); m.sel != nil && m.instantMarks() {
+	m.runChecked(list...)
+	if m.sel != nil {
 		m.endWalks()
 	}
 }
@@ -90,18 +91,16 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	if m.costly && (!m.grows || m.rng.IntN(5) == 0) {
 		m.addCostlySettings(&cfg)
 	}
-	m.full = m.full || m.sel != nil && m.instantMarks()
+	m.full = m.full || m.sel != nil
 	if known := m.groups[g]; known != nil {
 		cfg.Version = known.cfg.Version + uint64(m.rng.IntN(2))
 		cfg.Paused = m.index()%5 == 0
-		if cfg.Resumes = known.cfg.Resumes; m.first().state.Has(feature.ResumeEndsHold) {
-			cfg.Resumes += uint32(m.index() % 2)
-		}
+		cfg.Resumes = known.cfg.Resumes + uint32(m.index()%2)
 	}
 	return modelCommand{func(e *EntryBuilder) { e.AddSetGroup(&cfg) }, func(*Results) {
 		before := *cmp.Or(m.groups[g], &modelGroup{})
 		if m.setGroup(cfg); m.costly {
-			stops := cfg.StopSuperseded && !before.cfg.StopSuperseded && m.first().state.Has(feature.SupersedeByAge)
+			stops := cfg.StopSuperseded && !before.cfg.StopSuperseded
 			m.expectComparison(g, cfg.Version > before.cfg.Version && (stops || cfg.NewestBy != before.cfg.NewestBy))
 		}
 	}}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -193,9 +192,7 @@ func (m *referenceModel) expectDead(action DeadAction, f *DeadFilter, limit int)
 
 func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq Seq) {
 	l, p, readyAt := r.lanes[g], r.packets[seq-1], r.lanes[g].dead[seq].readyAt
-	if m.first().Config().FeatureLevel >= feature.Finished {
-		m.unblock(r, l, m.groups[g].cfg.OrderPolicy)
-	}
+	m.unblock(r, l, m.groups[g].cfg.OrderPolicy)
 	delete(l.dead, seq)
 	held := l.blocked == seq
 	if held {
@@ -209,7 +206,8 @@ func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq 
 		r.end(l, p, "dead")
 	case action == DeadDiscard:
 	case held:
-		if l.heads[p.priority] = (modelHead{}); m.level() >= feature.RedriveResets && l.expiries[p] > 0 {
+		l.heads[p.priority] = modelHead{}
+		if l.expiries[p] > 0 {
 			delete(l.expiries, p)
 			m.sel.seen["redriven after expired leases"]++
 		}

@@ -7,7 +7,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // This file models grants, settlements and results.
@@ -85,7 +84,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 		if m.ahead {
 			most = n
 		}
-		together := l.group.cfg.MaxAttempts == 0 && m.first().state.Has(feature.Queues)
+		together := l.group.cfg.MaxAttempts == 0
 		if l.heads[priority].notBefore != 0 && !together || l.group.onePerLease() {
 			most = 1
 		}
@@ -101,7 +100,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 		}
 		if h := &l.heads[priority]; h.seq != next[0].seq {
 			*h = modelHead{seq: next[0].seq}
-			if l.renewed[h.seq] == 0 || m.level() < feature.RedriveResets { // a redrive resets the attempts, even one from before that level
+			if l.renewed[h.seq] == 0 { // a redrive resets the attempts
 				h.attempts = l.expiries[next[0]]
 			}
 		}
@@ -211,15 +210,15 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	}
 	p := rest[0]
 	h := &l.heads[p.priority]
-	seed, spreads := uint64(l.over[0].Token), m.first().state.Has(feature.SpreadRetries)
-	if spreads && !s.Kind.IsFailure() {
+	seed := uint64(l.over[0].Token)
+	if !s.Kind.IsFailure() {
 		seed += xxhash.Sum64String(r.name)
 	}
 	if s.Kind == SettleRelease {
 		if h.seq == p.seq && h.attempts > 0 {
 			h.attempts--
 		}
-		if h.seq == p.seq && h.suspect && spreads && l.group.cfg.MaxAttempts != 0 {
+		if h.seq == p.seq && h.suspect && l.group.cfg.MaxAttempts != 0 {
 			h.notBefore = m.now + 1 + int64(seed%1000)
 		}
 		return out
@@ -239,12 +238,9 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	reason := ReasonAttempts
 	if s.Uncharged {
 		h.attempts--
-		steps := uint32(min(h.failures, record.MaxFailuresKept))
-		if m.first().state.Has(feature.BoundedBackoff) {
-			steps = min(steps, 6)
-		}
+		steps := uint32(min(h.failures, 6))
 		h.notBefore = m.now + max(cfg.Backoff(steps, seed), min(int64(s.RetryAfterMs), 24*60*minute))
-		if s.HoldGroup && m.first().state.Has(feature.ResumeEndsHold) {
+		if s.HoldGroup {
 			h.notBefore = m.now + cfg.Backoff(steps, seed)
 		}
 		return out
@@ -266,7 +262,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		reason = ReasonPoison
 	}
 	policy := cfg.OrderPolicy
-	if p.only != 0 && cfg.NewestBy != "" && m.first().state.Has(feature.SupersedeFailed) && (policy.MayBlock() || len(l.values) > 0) {
+	if p.only != 0 && cfg.NewestBy != "" && (policy.MayBlock() || len(l.values) > 0) {
 		policy = OrderSkip // a redriven packet must not block or park newer packets
 	}
 	m.applyOrderPolicy(r, l, p, reason, policy)

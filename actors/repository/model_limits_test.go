@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -158,10 +157,7 @@ func (m *referenceModel) charge(r *modelRepo, l *modelLane, p *modelPacket, x mo
 			}
 		}
 	}
-	allowed := g.hold.Trials()
-	if m.level() >= feature.LateTrials {
-		allowed += uint64(max(m.now-g.hold.UntilMs, 0) / (15 * second))
-	}
+	allowed := g.hold.Trials() + uint64(max(m.now-g.hold.UntilMs, 0)/(15*second))
 	limited := m.now < g.hold.UntilMs || g.hold.Trials() != 0 && (!g.trialsFunded || trials >= allowed)
 	for limit, most := range limits {
 		used := leases
@@ -193,7 +189,7 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 	}
 	policy := l.group.cfg.OrderPolicy
 	blocks := l.group.cfg.Stateful || policy == OrderBlockUnlessRejected && (p.only == 0 || l.group.cfg.NewestBy == "")
-	if m.first().state.Has(feature.ResumeEndsHold) && !blocks {
+	if !blocks {
 		policy = OrderSkip
 	}
 	m.applyOrderPolicy(r, l, p, ReasonBudget, policy)
@@ -203,16 +199,16 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 // discharge updates the group's charges and hold after a settlement has ended the lane's lease.
 func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 	g, c, reported := l.group, l.charges, s.Cost
-	ownTrial := c.trialOf != 0 && g.hold.Answers == 0 && c.packets.at < g.hold.UntilMs+minute && m.level() >= feature.OwnTrials
+	ownTrial := c.trialOf != 0 && g.hold.Answers == 0 && c.packets.at < g.hold.UntilMs+minute
 	if c.trialOf != 0 && c.trialOf == g.hold.Epoch && (s.Kind == SettleDone || s.Kind == SettleDead) {
 		g.hold.Answers++
 	}
-	if s.Uncharged && g.cfg.HasTenantBudget() && m.level() >= feature.EqualCosts {
+	if s.Uncharged && g.cfg.HasTenantBudget() {
 		c.packets.freeForTenant, reported = true, cmp.Or(reported, new(uint32))
-	} else if s.Uncharged && c.tenant && m.level() >= feature.TenantRefunds {
+	} else if s.Uncharged && c.tenant {
 		c.packets.freeForTenant, c.cost.freeForTenant, c.tenant = true, true, false
 	}
-	if s.Unstarted > 0 && m.first().state.Has(feature.UnstartedRefund) {
+	if s.Unstarted > 0 {
 		if c.packets.n = 0; s.Cost == nil {
 			c.cost.n = 0
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -14,7 +13,7 @@ import (
 
 const modelNamespace = namespace.ID(0x100) // its neighbours' numbers differ in the bytes that keys escape
 
-// configureNamespace sets a backlog limit that is never reached, because a full backlog would evict packets from feature.Managed on.
+// configureNamespace sets a backlog limit that is never reached, because a full backlog would evict packets.
 func (m *referenceModel) configureNamespace(level uint64) modelCommand {
 	own := Limits{RetentionMs: modelRetention, DedupWindowMs: hour, BacklogPackets: 1 << 20}
 	return uncheckedCommand(together(
@@ -61,7 +60,7 @@ func TestNamespaceAgainstModel(t *testing.T) {
 	for i := range cmp.Or(*modelSeeds, seeds) {
 		seed := *modelFirst + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newModelIn(t, seed, modelNamespace, startLevel(seed, feature.Managed))
+			m := newModelIn(t, seed, modelNamespace, startLevel(seed))
 			for step := range 300 {
 				if m.step(); m.rng.IntN(3) == 0 {
 					m.run(m.neighbour())

@@ -8,22 +8,19 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// This file extends the model of model_select_test.go with superseding and with cancels in one group, at level 11. Here
+// This file extends the model of model_select_test.go with superseding and with cancels in one group. Here
 // each walk finishes before the next command. TestPendingMarksLookComplete and TestMixedEntries cover unfinished walks.
 
 // modelNewest holds the NewestBy values of a lane's packets, and the packets that were removed from the lane unprocessed.
 type modelNewest struct {
-	values map[Seq]*modelValue // the values of the waiting packets
-	newest map[string]Seq
-	lost   map[Seq]modelLoss
-
-	combined bool            // the partition has reached feature.SupersedeByAge
-	longest  [Priorities]Seq // the successor that has waited longest
+	values  map[Seq]*modelValue // the values of the waiting packets
+	newest  map[string]Seq
+	lost    map[Seq]modelLoss
+	longest [Priorities]Seq // the successor that has waited longest
 }
 
 type modelValue struct {
@@ -31,7 +28,7 @@ type modelValue struct {
 	replaces uint64
 	oldest   Seq
 	since    int64
-	dueAt    int64 // from feature.SupersedeWhenDue on, the end of its delay; 0 once it is due
+	dueAt    int64 // the end of its delay; 0 once it is due
 }
 
 // modelLoss is a packet that was superseded, skipped, discarded or cancelled in one group.
@@ -46,7 +43,7 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 	seeds, seen := uint64(cmp.Or(*modelSeeds, 12)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newCostlyModel(t, seed, feature.Packed)
+			m := newCostlyModel(t, seed)
 			m.sel.seen, m.shares = seen, seed%6 == 1
 			for step := range 400 {
 				m.step()
@@ -73,9 +70,8 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 	t.Log(seen)
 }
 
-// newCostlyModel returns a model whose test needs at least the given level.
-func newCostlyModel(t testing.TB, seed, least uint64) *referenceModel {
-	m := newSelectionModel(t, seed, startLevel(seed, least))
+func newCostlyModel(t testing.TB, seed uint64) *referenceModel {
+	m := newSelectionModel(t, seed, startLevel(seed))
 	m.withdraws, m.costly, m.grows, m.sel.seen = true, true, seed%3 == 2, map[string]int{}
 	return m
 }
@@ -89,21 +85,19 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 		c.NewestBy = "kind"
 	}
 	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
-	if m.shares && m.level() >= feature.Tenants {
+	if m.shares {
 		c.Further = &LimitSet{4: per(4, hour)}
 		c.SetShared(&SharedLimit{ID: 1, Limits: LimitSet{0: per(3, minute)}})
 		return
 	}
 	c.RateLimit, c.Budget, c.MaxInFlight = uint64(m.anyOf(0, 0, 0, 3)), uint64(m.anyOf(0, 0, 0, 10)), uint64(m.anyOf(0, 0, 0, 2))
-	if m.first().Config().FeatureLevel >= feature.Tenants {
-		c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
-		if addLevelTenantsLimits(c, m.rng); c.FairBy != "owner" {
-			c.TenantLimits = nil // the model counts the use of only one tenant
-		}
+	c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
+	if addLevelTenantsLimits(c, m.rng); c.FairBy != "owner" {
+		c.TenantLimits = nil // the model counts the use of only one tenant
 	}
 }
 
-// anyCostlyCommand returns a random command that requires level 11 or higher. It returns false if the caller should pick another command.
+// anyCostlyCommand returns a random command of this file, or for a group's limits. It returns false if the caller should pick another command.
 func (m *referenceModel) anyCostlyCommand() (modelCommand, bool) {
 	r, g := m.anyRepo(), m.anyGroup()
 	for range 3 { // prefer a lane with a lease
@@ -113,7 +107,7 @@ func (m *referenceModel) anyCostlyCommand() (modelCommand, bool) {
 	}
 	switch k, l := m.rng.IntN(100), r.lanes[g]; {
 	case l == nil:
-	case k >= 50 && k < 62 && m.first().Config().FeatureLevel >= feature.Tenants:
+	case k >= 50 && k < 62:
 		return m.expedite(r, g), true
 	case k < 4 && len(r.packets) > 0:
 		return m.cancelInGroup(r, g, r.packets[max(len(r.packets)-1-m.rng.IntN(10), 0)]), true
@@ -165,7 +159,7 @@ func (l *modelLane) debouncedUntil(p *modelPacket) int64 {
 	if c.DebounceMaxMs > 0 {
 		until = min(until, since+int64(c.DebounceMaxMs))
 	}
-	if ttl := cmp.Or(max(p.expireAt-p.acceptAt, 0), int64(c.TimeToLiveMs)); l.combined && ttl > 0 && until >= p.acceptAt+ttl {
+	if ttl := cmp.Or(max(p.expireAt-p.acceptAt, 0), int64(c.TimeToLiveMs)); ttl > 0 && until >= p.acceptAt+ttl {
 		until = p.acceptAt + ttl/2
 	}
 	return l.limit(p, until)
@@ -180,13 +174,9 @@ func (l *modelLane) forgetValue(seq Seq) {
 	delete(l.values, seq)
 }
 
-func (l *modelLane) maySupersede(seq Seq) bool {
-	return l.combined || seq != l.blocked && l.renewed[seq] == 0
-}
-
 // isOutdated reports whether a packet is superseded after its last failed attempt, instead of becoming a dead letter.
 func (l *modelLane) isOutdated(seq Seq) bool {
-	return l.combined && l.group.cfg.NewestBy != "" && l.values[seq] != nil && l.values[seq].value != "" && l.newest[l.values[seq].value] > seq
+	return l.group.cfg.NewestBy != "" && l.values[seq] != nil && l.values[seq].value != "" && l.newest[l.values[seq].value] > seq
 }
 
 // compareFrom lets the packets from r.packets[first] on supersede older packets with the same value, in every group.
@@ -204,14 +194,14 @@ func (m *referenceModel) compare(r *modelRepo, l *modelLane, p *modelPacket) {
 		return
 	}
 	value, v := p.valueBy(l.group.cfg.NewestBy), cmp.Or(l.values[p.seq], &modelValue{oldest: p.seq, since: p.acceptAt})
-	l.combined = m.first().Config().FeatureLevel >= feature.SupersedeByAge
 	if l.forgetValue(p.seq); value == "" {
-		if l.combined && v.replaces > 0 {
+		if v.replaces > 0 {
 			l.values[p.seq], v.value, v.dueAt = v, "", 0
 		}
 		return
 	}
-	if l.values[p.seq], v.value, v.dueAt = v, value, 0; l.delayedUntil(p) > m.now && m.first().Config().FeatureLevel >= feature.SupersedeWhenDue {
+	l.values[p.seq], v.value, v.dueAt = v, value, 0
+	if l.delayedUntil(p) > m.now {
 		v.dueAt = l.delayedUntil(p)
 	}
 	m.compareValue(r, l, p)
@@ -231,7 +221,8 @@ func (m *referenceModel) compareValue(r *modelRepo, l *modelLane, p *modelPacket
 			}
 		}
 	}
-	if l.newest[v.value] = newer; older == 0 || l.group.cfg.NewestBy == "" || !l.maySupersede(older) {
+	l.newest[v.value] = newer
+	if older == 0 || l.group.cfg.NewestBy == "" {
 		return
 	}
 	if old := r.packets[older-1]; m.takeFromLease(l, old) {
@@ -284,7 +275,7 @@ func (m *referenceModel) supersede(r *modelRepo, l *modelLane, older, newer Seq)
 	v.replaces, v.oldest, v.since = v.replaces+1+old.replaces, min(v.oldest, old.oldest), min(v.since, old.since)
 	l.lost[older] = modelLoss{successor: newer, until: m.now + hour}
 	r.end(l, r.packets[older-1], "superseded")
-	if longest := &l.longest[r.packets[newer-1].priority]; l.combined && (*longest == 0 || v.since <= l.values[*longest].since) {
+	if longest := &l.longest[r.packets[newer-1].priority]; *longest == 0 || v.since <= l.values[*longest].since {
 		*longest = newer
 	}
 	m.sel.seen["superseded"]++
@@ -302,7 +293,8 @@ func (m *referenceModel) supersedeOutdated(r *modelRepo) {
 			}
 			value := l.values[seq].value
 			newer := max(l.newest[value], seq)
-			if l.newest[value] = newer; newer > seq && value != "" && l.maySupersede(seq) {
+			l.newest[value] = newer
+			if newer > seq && value != "" {
 				l.values[seq].since = l.values[newer].since
 				m.supersede(r, l, seq, newer)
 			}

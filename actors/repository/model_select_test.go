@@ -49,14 +49,12 @@ type modelKeep struct {
 	orphan  bool    // it waited for a deleted group
 }
 
-// Below feature.InstantMarks, commands see how far a walk has come. So every seed of this test starts there, at a released level.
-// TestCostlyWorkAgainstModel has the same commands at the newest level.
 func TestSelectionAgainstModel(t *testing.T) {
 	seeds, seen := uint64(cmp.Or(*modelSeeds, 8)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newSelectionModel(t, seed, feature.InstantMarks-1)
-			m.sel.seen, m.stepsToRise = seen, 340
+			m := newSelectionModel(t, seed, startLevel(seed))
+			m.sel.seen = seen
 			for step := range 400 {
 				m.step()
 				m.checkSelection()
@@ -244,8 +242,6 @@ func (m *referenceModel) startFiltered(g *modelGroup) {
 // anySelectionCommand returns one of this file's commands, or false for one of the others.
 func (m *referenceModel) anySelectionCommand() (modelCommand, bool) {
 	switch k := m.rng.IntN(200); {
-	case k < 3 && !m.instantMarks(): // otherwise each mark gets a separate entry instead
-		return m.mark(), true
 	case k < 5:
 		return m.setKeep(m.anyOf(0, 0, 30*second, hour, 2*modelRetention)), true
 	case k < 11:
@@ -272,10 +268,10 @@ func (m *referenceModel) markIn(id GroupID) modelCommand {
 			x = m.purgeThrough(x, r.packets[m.rng.IntN(len(r.packets))])
 		}
 	}
-	if g := m.groups[id]; g != nil && g.cfg.FairBy != "" && m.level() >= feature.TenantPurgeMarks && m.rng.IntN(2) == 0 {
+	if g := m.groups[id]; g != nil && g.cfg.FairBy != "" && m.rng.IntN(2) == 0 {
 		x = m.tenantPurge(g, x)
 	}
-	if m.instantMarks() && !m.mayMark(x.Group) {
+	if !m.mayMark(x.Group) {
 		return m.publish()
 	}
 	return modelCommand{func(e *EntryBuilder) { e.AddMark(&x) }, func(*Results) {
@@ -284,7 +280,8 @@ func (m *referenceModel) markIn(id GroupID) modelCommand {
 			return
 		}
 		g.requests, g.sought = append(g.requests, x.Request), g.sought || x.Kind == MarkSeek
-		if m.startWalk(x.Group, x); m.instantMarks() && len(g.marks) > 0 {
+		m.startWalk(x.Group, x)
+		if len(g.marks) > 0 {
 			m.spareOtherTenants(g, x)
 			m.freeLanes(g)
 			m.expectComparison(x.Group, m.costly)
@@ -370,9 +367,6 @@ func (m *referenceModel) adoptLane(g *modelGroup, r *modelRepo, finished Priorit
 		}
 		was := !p.gone && l.settled[p.seq] == ""
 		want := was && (!modelPasses(x, p) || g.spared[r.name]) || x.Kind == MarkSeek && !p.gone && p.only == 0 && p.acceptAt >= x.AtMs && g.takes(p)
-		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().state.Has(feature.SeekDownwards) {
-			want = want && waiting[p.seq] // below feature.SeekDownwards, a seek does not requeue removed packets above the cursor
-		}
 		if now := waiting[p.seq]; now != want && (p.priority < finished || now != was) {
 			m.t.Fatalf("entry %d: %q/%d waited for group %d: %v, and waits: %v, after %+v", m.index(), r.name, p.seq, g.cfg.ID, was, now, x)
 		} else if now == was {

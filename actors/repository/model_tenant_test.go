@@ -3,7 +3,6 @@ package repository
 import (
 	"slices"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -11,11 +10,9 @@ import (
 
 // nameTenant follows the tenant that an accepted packet names.
 func (m *referenceModel) nameTenant(g *modelGroup, l *modelLane, p *modelPacket) {
-	names := g.asked(p) || m.level() >= feature.TenantOfAnyKind && g.filter.TakesRepo(namespace.Plain(p.repo)) && (g.sought || p.index > g.startIndex && p.acceptAt >= g.startMs)
+	names := g.asked(p) || g.filter.TakesRepo(namespace.Plain(p.repo)) && (g.sought || p.index > g.startIndex && p.acceptAt >= g.startMs)
 	if tenant := p.metadata("v"); names && g.cfg.FairBy == "meta:v" && tenant != "" && tenant != l.tenant {
-		if l.tenant = tenant; m.level() >= feature.TenantNaming {
-			l.namedIn = m.index()
-		}
+		l.tenant, l.namedIn = tenant, m.index()
 	}
 }
 

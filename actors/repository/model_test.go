@@ -72,7 +72,7 @@ type modelDead struct {
 
 type modelLane struct {
 	tenant   string // that the metadata has named last
-	namedIn  uint64 // the entry that did so, from feature.State on
+	namedIn  uint64 // the entry that did so
 	settled  map[Seq]string
 	finished map[Seq]int64 // when a worker last settled the packet as done, or 0 below feature.KnownOutcomes
 	dead     map[Seq]modelDead
@@ -113,7 +113,7 @@ type modelGroup struct {
 	frees      bool   // blocked lanes are being unblocked after a change of policy
 	freed      string // the last repository that the unblocking has visited
 	soughtAt   int64
-	soughtIn   uint64 // the entry of the last seek from feature.LateDoneGuards on
+	soughtIn   uint64 // the entry of the last seek
 	compares   bool   // the group's waiting packets must be compared after the pending walks
 	modelWalk
 	modelAccount
@@ -166,11 +166,11 @@ type referenceModel struct {
 
 	stepsToRise int // see model_level_test.go
 
-	withdraws bool            // the run cancels and erases packets, which requires feature.Managed
+	withdraws bool            // the run cancels and erases packets
 	sel       *modelSelection // nil: the rules of model_select_test.go are not used
 	costly    bool            // the rules of model_newest_test.go are used too
 	grows     bool            // the rules of model_grow_test.go are used too; most groups and packets then use no special features
-	idWindows bool            // some packets have an id_window, which requires feature.Queues
+	idWindows bool            // some packets have an id_window
 	anyOrder  bool            // the rules of model_any_order_test.go are used too
 	shares    bool            // every group has a shared limit and a further window
 	mirrors   bool            // packets also arrive from a mirror and from imports
@@ -184,7 +184,7 @@ type modelDue struct {
 }
 
 func newModel(t testing.TB, seed uint64) *referenceModel {
-	return newModelIn(t, seed, namespace.Default, startLevel(seed, 0))
+	return newModelIn(t, seed, namespace.Default, startLevel(seed))
 }
 
 func newModelIn(t testing.TB, seed uint64, ns namespace.ID, level uint64) *referenceModel {
@@ -231,7 +231,7 @@ func (m *referenceModel) step() {
 		m.spillSome(m.replicas[m.rng.IntN(2)])
 	case k == 8:
 		m.replicas[m.rng.IntN(2)].restart()
-	case k == 9 && m.sel != nil && m.instantMarks():
+	case k == 9 && m.sel != nil:
 		m.run(m.mark())
 	default:
 		var list []modelCommand

@@ -108,13 +108,12 @@ func (m *Machine) updateLimits(old *Config) {
 	}
 }
 
-// AddSetNamespace adds a command that creates or updates a namespace in the partition. Apply ignores
-// an older or equal version, and a namespace whose records are being removed. After the records are
-// removed, the command creates an empty namespace. It requires feature.Managed.
+// AddSetNamespace adds a command that creates or updates a namespace in the partition. Apply ignores an older or equal version, and a
+// namespace whose records are being removed. After the records are removed, the command creates an empty namespace.
 func (e *EntryBuilder) AddSetNamespace(c *NamespaceConfig) { e.add(cmdSetNamespace, c.Append(nil)) }
 
-// AddDropNamespace adds a command that deletes a namespace and its groups. The records are deleted later, by remove commands.
-// Apply ignores the command for an unknown namespace and for the default namespace. The command requires feature.Managed.
+// AddDropNamespace adds a command that deletes a namespace and its groups. The records are deleted later, by remove commands. Apply
+// ignores the command for an unknown namespace and for the default namespace.
 func (e *EntryBuilder) AddDropNamespace(id namespace.ID) {
 	e.addNumbers(cmdDropNamespace, uint64(id))
 }

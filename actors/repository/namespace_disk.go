@@ -3,10 +3,10 @@ package repository
 import (
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -17,7 +17,7 @@ import (
 
 // countDeadBytes adds delta to the size of the dead letters and redriven packets in a repository's namespace.
 func (m *Machine) countDeadBytes(repo string, delta int64) {
-	if ns := m.state.FindNamespace(namespace.Of(repo)); ns != nil && (ns.Cfg.Version > 0 || m.state.Has(feature.InstantMarks)) {
+	if ns := m.state.FindNamespace(namespace.Of(repo)); ns != nil && (ns.Cfg.Version > 0 || !m.state.Replays(legacy.NoSpareBytes)) {
 		ns.Usage.Dead = uint64(max(int64(ns.Usage.Dead)+delta, 0))
 		m.touchNamespace(ns)
 	}
@@ -50,8 +50,8 @@ func (m *Machine) loadHeld(key []byte, decode func([]byte) error) (held uint64, 
 	return held, err
 }
 
-// AddNamespaceUsage adds a command that reports a namespace's stored bytes in all other partitions. Apply ignores
-// a namespace without Limits.DiskBytes. The command requires feature.Managed.
+// AddNamespaceUsage adds a command that reports a namespace's stored bytes in all other partitions. Apply ignores a namespace without
+// Limits.DiskBytes.
 func (e *EntryBuilder) AddNamespaceUsage(id namespace.ID, elsewhere uint64) {
 	e.addNumbers(cmdNamespaceUsage, uint64(id), elsewhere)
 }
@@ -70,10 +70,10 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 	return nil
 }
 
-// From feature.InstantMarks on, a namespace stays within Limits.DiskBytes by evicting unclaimed packets. These are packets
-// that no group waits for. Apply cannot evict such packets when a new packet arrives, because they may be in any
-// repository of any partition. Instead, the disk limit check ignores their bytes, which are called spare bytes. When
-// the namespace exceeds its limit, the leaders propose reclaim commands (node/internal/admin/disklimit).
+// A namespace stays within Limits.DiskBytes by evicting unclaimed packets. These are packets that no group waits for. Apply cannot evict
+// such packets when a new packet arrives, because they may be in any repository of any partition. Instead, the disk limit check ignores
+// their bytes, which are called spare bytes. When the namespace exceeds its limit, the leaders propose reclaim commands
+// (node/internal/admin/disklimit).
 //
 // The count of spare bytes is an upper bound, because an exact count would have to visit every repository for each new
 // group or seek. The count grows with each packet that is kept after its settlement, or that is untaken on purpose. It shrinks
@@ -82,7 +82,7 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 // countsSpare reports whether a namespace counts its evictable bytes. Without groups nothing is evictable: packets wait
 // for the first group.
 func (m *Machine) countsSpare(ns *state.Namespace) bool {
-	return ns.Limits.DiskBytes != 0 && len(ns.Groups) > 0 && m.state.Has(feature.InstantMarks)
+	return ns.Limits.DiskBytes != 0 && len(ns.Groups) > 0 && !m.state.Replays(legacy.NoSpareBytes)
 }
 
 // addSpare counts a stored packet's bytes as evictable, because no group waits for the packet.
@@ -103,7 +103,7 @@ func (m *Machine) subtractSpare(ns *state.Namespace, bytes uint64) {
 }
 
 // presumeSpare initialises the upper bound on evictable bytes to all stored bytes, unless a group certainly waits for every packet. It is
-// called when counting begins: at a new disk limit, at the first group, and when the partition reaches feature.InstantMarks.
+// called when counting begins: at a new disk limit, and at the first group.
 func (m *Machine) presumeSpare(ns *state.Namespace) {
 	if ns == nil || !m.countsSpare(ns) {
 		return
@@ -119,8 +119,7 @@ func (m *Machine) presumeSpare(ns *state.Namespace) {
 }
 
 // AddReclaim adds a command that evicts a namespace's packets that no group waits for, until the given number of bytes is freed. The last
-// argument roughly limits how many packets and repositories are examined. Results.Reclaimed reports the freed bytes. The command requires
-// feature.InstantMarks.
+// argument roughly limits how many packets and repositories are examined. Results.Reclaimed reports the freed bytes.
 func (e *EntryBuilder) AddReclaim(id namespace.ID, bytes uint64, limit uint32) {
 	e.addNumbers(cmdReclaim, uint64(id), bytes, uint64(limit))
 }

@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -101,7 +101,8 @@ func (m *Machine) remainsUntil(ns *state.Namespace, table byte) (until int64, se
 	hadPackets := ns.Counts.Accepted != [Priorities]uint64{}
 	switch table {
 	case record.TableIdleProducer:
-		if until = ns.Removal.AtMs; m.state.Has(feature.Sends) {
+		until = ns.Removal.AtMs
+		if !m.state.Replays(legacy.NoState) {
 			until += minSendMemoryMs // the producer of sends may be stored with a later time
 		}
 		return until, ns.Removal.Found&record.FoundProducers != 0
@@ -110,8 +111,10 @@ func (m *Machine) remainsUntil(ns *state.Namespace, table byte) (until int64, se
 	case record.TableRecheck:
 		return math.MaxInt64, ns.Removal.Found&record.FoundCancellations != 0
 	}
-	mayHaveStates := table == record.TableExpiry && m.state.Has(feature.State) // an operator can set a state without any packet
-	return math.MaxInt64, mayHaveStates || hadPackets && m.state.Cfg.FeatureLevel >= tables[table].level
+	if m.state.Replays(legacy.NoState) {
+		return math.MaxInt64, hadPackets && m.replayUsesIndex(table)
+	}
+	return math.MaxInt64, hadPackets || table == record.TableExpiry // an operator can set a state without any packet
 }
 
 // removeRepos deletes about limit packets and repositories.

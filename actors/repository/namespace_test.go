@@ -29,7 +29,7 @@ func setGroupIn(id namespace.ID, g GroupID, change func(*GroupConfig)) func(*Ent
 	}
 }
 
-// clusterSettings returns a command that stores cluster settings with the given version, at feature.Managed.
+// clusterSettings returns a command that stores cluster settings with the given version.
 func clusterSettings(version uint64, change func(*Config)) func(*EntryBuilder) {
 	return settings(func(c *Config) {
 		if c.Version = version; change != nil {

@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A settlement can publish "next packets", by a separate command directly after the settle command. They are
@@ -67,12 +66,10 @@ func (m *Machine) applyEffect(settled *settledPackets, kind byte, body []byte, o
 	switch {
 	case d.Err() != nil:
 		return fmt.Errorf("decode command %d: %w", kind, d.Err())
-	case !settled.has(seq) || !m.state.Has(feature.NextPackets), seq <= settled.rebuiltThrough && kind != cmdNewState:
+	case !settled.has(seq), m.replayIgnores(kind), seq <= settled.rebuiltThrough && kind != cmdNewState:
 		return nil
 	case kind == cmdNext:
 		return m.applyNext(settled.group, d.Rest(), off+d.Offset())
-	case !m.state.Has(feature.State):
-		return nil
 	case kind == cmdCancelTimers:
 		return m.applyCancelTimers(settled, &d)
 	case kind == cmdSend:

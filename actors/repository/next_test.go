@@ -60,14 +60,12 @@ func TestPacketsFromWorkersAreAcceptedUpToTwiceTheBacklogLimits(t *testing.T) {
 	fromWorker := testkit.Must(proto.Marshal(&waystationv1.CodePacket{Content: []byte("x"), FromWorker: true}))
 	size := uint64(len(fromWorker))
 	for name, limits := range map[string]Limits{"packets": {BacklogPackets: 3}, "bytes": {BacklogBytes: 3 * size}} {
-		for level, want := range map[uint64]int{feature.Queues: 3, feature.WorkerHeadroom: 6} {
-			c := newClusterAt(t, level, nil)
-			c.do(setNamespaceOf(0, 1, limits))
-			for range 9 {
-				c.do(publishOf("r", packet(string(fromWorker))))
-			}
-			testkit.Equal(t, fmt.Sprintf("stored under the limit of %s at level %d", name, level), len(c.retainedSeqs("r")), want)
+		c := newClusterAt(t, feature.Newest, nil)
+		c.do(setNamespaceOf(0, 1, limits))
+		for range 9 {
+			c.do(publishOf("r", packet(string(fromWorker))))
 		}
+		testkit.Equal(t, "stored under the limit of "+name, len(c.retainedSeqs("r")), 6)
 	}
 }
 
@@ -76,7 +74,7 @@ func TestPacketsFromWorkersAreAcceptedAfterSendersHaveExceededTheDiskLimit(t *te
 	const limit = 1 << 20
 	fromWorker := testkit.Must(proto.Marshal(&waystationv1.CodePacket{Content: []byte("x"), FromWorker: true}))
 	for elsewhere, want := range map[uint64]Code{limit: OK, 2*limit + 64<<20 - 1: OK, 2*limit + 64<<20: NamespaceFull} {
-		c := newClusterAt(t, feature.WorkerHeadroom, nil)
+		c := newClusterAt(t, feature.Newest, nil)
 		c.do(setNamespaceOf(0, 1, Limits{DiskBytes: limit}))
 		c.advanceTo(c.now + 60_000)
 		c.do(func(e *EntryBuilder) { e.AddNamespaceUsage(0, elsewhere) })
@@ -88,7 +86,7 @@ func TestPacketsFromWorkersAreAcceptedAfterSendersHaveExceededTheDiskLimit(t *te
 func TestLoweringTheDiskLimitDoesNotStopWorkers(t *testing.T) {
 	const limit, room = 1 << 20, 65 << 20
 	fromWorker := packet(string(testkit.Must(proto.Marshal(&waystationv1.CodePacket{Content: []byte("x"), FromWorker: true}))))
-	c := newClusterAt(t, feature.WorkerHeadroom, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	c.do(setNamespaceOf(0, 1, Limits{DiskBytes: limit}))
 	for _, step := range []struct {
 		elsewhere uint64
@@ -113,7 +111,7 @@ func TestLoweringABacklogLimitDoesNotStopWorkers(t *testing.T) {
 				c.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
 			},
 		} {
-			c, repo := newClusterAt(t, feature.WorkerHeadroom), id.Qualify("r")
+			c, repo := newClusterAt(t, feature.Newest), id.Qualify("r")
 			c.do(together(setNamespaceOf(id, 1, Limits{}), setGroupIn(id, 1, nil)))
 			c.do(backfillOf(1, 10))
 			send := func() int {

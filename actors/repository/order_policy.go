@@ -4,16 +4,16 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
 // applyOrderPolicy skips, blocks or parks a lane whose head has just become a dead letter.
 func (m *Machine) applyOrderPolicy(g *state.Group, r *state.Repo, l *state.Lane, seq Seq, reason Reason) error {
 	switch {
-	case g.Cfg.Blocks(r.ID, reason), g.Cfg.OrderPolicy == OrderBlock && !m.state.Has(feature.OverBudgetSkips): // the cursor stays below the dead letter
+	case g.Cfg.Blocks(r.ID, reason), g.Cfg.OrderPolicy == OrderBlock && m.state.Replays(legacy.OverBudgetBlocks): // the cursor stays below the dead letter
 		l.BlockedSeq, l.BlockedPriority, l.Dirty = seq, l.LeasePriority, true
 		m.touchLane(g, r, l)
 		return nil
@@ -116,16 +116,6 @@ func (m *Machine) endParking(g *state.Group, r *state.Repo, l *state.Lane) {
 // be any number of them, so each park command unblocks only some. The task is stored as a record of
 // the parking table with an empty repository name. Its value is the place in the group's dead
 // letters at which to continue.
-
-// scheduleUnblocking creates these tasks when the partition reaches feature.Unblocking. Below that
-// level, a change of policy leaves blocked lanes blocked.
-func (m *Machine) scheduleUnblocking() {
-	for _, g := range m.state.DefaultNamespace.Groups { // no other namespace exists below that level
-		if g.Cfg.OrderPolicy != OrderBlock && g.Dead > 0 {
-			m.eff.set(m.state.Keys.Parking(g.Cfg.ID, ""), nil)
-		}
-	}
-}
 
 // unblockLanes visits at most limit repositories with dead letters and unblocks their lanes. key is
 // the task's key. n is at least 1.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
@@ -148,11 +149,10 @@ func TestChangedPolicyAppliesAtOnce(t *testing.T) {
 	}
 }
 
-// Lanes that stayed blocked after such a change below feature.Unblocking continue once that level is
-// reached.
+// Lanes that stayed blocked after such a change with legacy.BlocksStay continue once the level rises.
 func TestCorrectedRulesFreeHeldLanes(t *testing.T) {
 	c := newCluster(t)
-	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = feature.Unblocking - 1 }, ordered(OrderBlock), ordered(OrderBlock)))
+	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = under(legacy.BlocksStay) }, ordered(OrderBlock), ordered(OrderBlock)))
 	for _, repo := range []string{"a", "b"} {
 		c.publish(repo, 2)
 		c.fail(1, repo)
@@ -176,27 +176,11 @@ func TestCorrectedRulesFreeHeldLanes(t *testing.T) {
 	checkState(t, c.replicas[0])
 }
 
-// Other builds write the task only in these cases, and the replicas must agree.
+// Other builds write the task only after a policy that blocks, and the replicas must agree.
 func TestUnblockingIsScheduledOnlyWhereNeeded(t *testing.T) {
-	c := newCluster(t)
-	configure := func(version, level uint64) func(*EntryBuilder) {
-		return settings(func(c *Config) { c.Version, c.FeatureLevel = version, level })
-	}
-	tasks := func(what string, want int) {
-		t.Helper()
-		testkit.Equal(t, what, c.records(record.TableParking), []int{want})
-		c.do(parkOf(9))
-	}
-	c.do(settings(func(c *Config) { c.FeatureLevel = 1 }, nil, ordered(OrderBlock), nil))
+	c := newClusterAt(t, feature.Newest, ordered(OrderSkip))
 	c.publish("a", 1)
 	c.fail(1, "a")
-	c.fail(2, "a")
-	c.do(configure(2, feature.Unblocking-1))
-	tasks("below the level", 0)
-	c.do(configure(3, feature.Unblocking))
-	tasks("at the level", 1)
-	c.do(configure(4, feature.WorkerRecords))
-	tasks("above the level", 0)
 	c.reorder(OrderPark)
-	tasks("from skip to park", 0)
+	testkit.Equal(t, "tasks", c.records(record.TableParking), []int{0})
 }

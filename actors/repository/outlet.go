@@ -11,7 +11,7 @@ import (
 // which it was granted. When that one ends, any leader may release the packets that it has not handed out (ADR 0064). That
 // would be wrong once the lease has been delivered on another connection, so the leader clears the outlet first.
 
-// AddClearOutlet adds a command that clears the outlet of an open lease. It requires feature.Outlets.
+// AddClearOutlet adds a command that clears the outlet of an open lease.
 func (e *EntryBuilder) AddClearOutlet(g GroupID, repo []byte, token Token) {
 	e.add(cmdClearOutlet, record.AppendBytes(record.AppendUvarints(nil, uint64(g), uint64(token)), repo))
 }

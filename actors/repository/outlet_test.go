@@ -24,16 +24,14 @@ func grantWithOutlet(e *EntryBuilder) {
 }
 
 func TestLeaseKeepsItsOutletUntilItIsCleared(t *testing.T) {
-	for level, want := range map[uint64]uint32{feature.Queues: 0, feature.Outlets: 300} {
-		c := newClusterAt(t, level, func(*GroupConfig) {})
-		c.publish("a", 1)
-		granted := c.do(grantWithOutlet).Grants[0]
-		afterClearing := func(token Token) uint32 {
-			c.do(func(e *EntryBuilder) { e.AddClearOutlet(1, []byte("a"), token) })
-			c.replicas[0].restart()
-			return testkit.Must(c.first().LeaseOutlet(1, []byte("a")))
-		}
-		testkit.Equal(t, "after the command for another lease", afterClearing(granted.Token+1), want)
-		testkit.Equal(t, "after the command", afterClearing(granted.Token), 0)
+	c := newClusterAt(t, feature.Newest, func(*GroupConfig) {})
+	c.publish("a", 1)
+	granted := c.do(grantWithOutlet).Grants[0]
+	afterClearing := func(token Token) uint32 {
+		c.do(func(e *EntryBuilder) { e.AddClearOutlet(1, []byte("a"), token) })
+		c.replicas[0].restart()
+		return testkit.Must(c.first().LeaseOutlet(1, []byte("a")))
 	}
+	testkit.Equal(t, "after the command for another lease", afterClearing(granted.Token+1), 300)
+	testkit.Equal(t, "after the command", afterClearing(granted.Token), 0)
 }

@@ -38,7 +38,7 @@ type OutputOutcome struct {
 	Truncated bool
 }
 
-// AddOutput adds a command that appends to a packet's live output. It requires feature.LiveOutput.
+// AddOutput adds a command that appends to a packet's live output.
 func (e *EntryBuilder) AddOutput(w *OutputWrite) {
 	e.beginCommand(cmdOutput)
 	e.b = record.AppendUvarints(e.b, uint64(w.Group), uint64(w.Token), uint64(w.Seq), w.Offset, w.Tag)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -29,8 +28,8 @@ type RetentionPreview struct {
 	Timers int
 
 	deadRetentionMs uint64
-	// ages collects the packet ages of each namespace, because the packets' records are read before the namespace's
-	// record. It is nil below feature.Managed.
+	// ages collects the packet ages of each namespace, because the packets' records are read before the namespace's record. It is nil until
+	// the settings are read.
 	ages map[namespace.ID]*packetAges
 }
 
@@ -88,7 +87,8 @@ func (o *RetentionPreview) countPackets(key []byte, acceptedMs int64, n int) {
 	if acceptedMs < o.NowMs-int64(o.RetentionMs) {
 		overdue = n
 	}
-	if o.Packets += overdue; o.ages == nil {
+	o.Packets += overdue
+	if o.ages == nil {
 		return
 	}
 	name, _, _ := record.SplitRepo(key[3:])
@@ -125,9 +125,7 @@ func (o *RetentionPreview) readConfig(key, value []byte) ([]byte, error) {
 		c.RetentionMs, c.DeadRetentionMs = o.KeepMs, max(c.DeadRetentionMs, o.KeepMs)
 		value = c.Append(nil)
 	}
-	if c.FeatureLevel >= feature.Managed {
-		o.ages = map[namespace.ID]*packetAges{}
-	}
+	o.ages = map[namespace.ID]*packetAges{}
 	o.RetentionMs, o.deadRetentionMs = c.RetentionMs, c.DeadRetentionMs
 	return value, nil
 }

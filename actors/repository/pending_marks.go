@@ -3,16 +3,16 @@ package repository
 import (
 	"math"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
-// A seek or a purge returns long before its background pass (its "walk") has reached every lane. From feature.InstantMarks
-// on, commands and queries treat every lane as if the walk had already reached it. Only the cursors are updated later,
-// because moving them is unbounded work. Until the walk reaches a lane, these rules apply:
+// A seek or a purge returns long before its background pass (its "walk") has reached every lane. Meanwhile, commands and queries treat
+// every lane as if the walk had already reached it. Only the cursors are updated later, because moving them is unbounded work. Until the
+// walk reaches a lane, these rules apply:
 //
 //   - The lane is not granted, so nothing new can start to depend on its cursors.
 //   - freeLane ends a lease, block, parking or back-off that the walk would end later. A lease ends in the entry that
@@ -26,7 +26,7 @@ import (
 // Call it before a waiting packet leaves its lane for another reason.
 func (m *Machine) skipIfMarked(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, p *record.Packet) bool {
 	_, skipped := m.state.AfterMarks(g, r, l, priority, p, true)
-	if skipped == 0 || !m.state.Has(feature.InstantMarks) {
+	if skipped == 0 || m.state.Replays(legacy.LateMarks) {
 		return false
 	}
 	m.storeSkipped(g, r, p, skipped)
@@ -93,7 +93,7 @@ func (m *Machine) freeLeasedLanes(g *state.Group) error {
 // heldExemptionMs returns for how long an unfinished seek protects a packet from expiry and retention, or 0. If the packet expired before
 // the seek has queued it again, the group would lose it without a dead letter.
 func (m *Machine) heldExemptionMs(r *state.Repo, p *record.Packet) int64 {
-	if m.state.Has(feature.InstantMarks) && p.AcceptedMs >= m.state.NamespaceOf(r).HeldFromMs(r) {
+	if p.AcceptedMs >= m.state.NamespaceOf(r).HeldFromMs(r) && !m.state.Replays(legacy.LateMarks) {
 		return state.HeldRecheckMs
 	}
 	return 0

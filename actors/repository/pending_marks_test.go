@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -180,11 +181,11 @@ func TestSeekBackDeliversARepositoryThatIsBlockedAtItsFirstPacket(t *testing.T) 
 // complete, so it must not remove the dead letter that is redriven next.
 func TestMarkFromBeforeLevel10LooksComplete(t *testing.T) {
 	c := newCluster(t)
-	c.do(settings(func(c *Config) { c.FeatureLevel = feature.Managed }, withPolicy(OrderBlock)))
+	c.do(settings(func(c *Config) { c.FeatureLevel = under(legacy.LateMarks) }, withPolicy(OrderBlock)))
 	c.publishRun("r", 1)
 	c.rejectFirst(1)
 	c.do(markOf(c.purgeOfCount(1, 1)))
-	c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, feature.InstantMarks }))
+	c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 2, feature.Newest }))
 	c.now++
 	c.redriveAll(1)
 	c.walkAll(1)
@@ -221,7 +222,7 @@ func TestPendingMarksLookComplete(t *testing.T) {
 			for _, twin := range []**markTwin{&w.eager, &w.lazy} {
 				*twin = &markTwin{newClusterAt10(t, twinGroup(1, OrderBlock), twinGroup(2, OrderPark)), map[GroupID]GrantResult{}, map[GroupID]Mark{}}
 				if seed%5 == 4 {
-					(*twin).setLevel(feature.Packed) // a released level
+					(*twin).setLevel(previousLevel)
 				} else if w.tenants = seed%30 >= 15; w.tenants {
 					(*twin).changeGroup(1, fairBy("meta:v"))
 					(*twin).changeGroup(2, fairBy("meta:v"))

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
@@ -94,7 +94,8 @@ func (m *Machine) advancePosition(r *state.Repo, p *commandPacket, prod **record
 		x.Epoch, x.Last, x.Ranges = p.epoch, 0, x.Ranges[:0]
 	}
 	x.Advance(seq)
-	if x.SeenMs = m.state.LogTimeMs; wire.IsSendProducer(p.producer) && m.state.Has(feature.Sends) {
+	x.SeenMs = m.state.LogTimeMs
+	if wire.IsSendProducer(p.producer) && !m.state.Replays(legacy.NoState) {
 		x.SeenMs += max(minSendMemoryMs-int64(m.state.Cfg.ProducerIdleMs), 0)
 		m.markUsesSends()
 	}
@@ -137,7 +138,7 @@ func (m *Machine) applyFence(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode fence: %w", d.Err())
 	}
-	if m.state.Fences[name].Epoch >= epoch || m.state.Has(feature.Managed) && m.state.Namespace(namespace.Of(name)) == nil {
+	if m.state.Fences[name].Epoch >= epoch || m.state.Namespace(namespace.Of(name)) == nil && !m.state.Replays(legacy.NoNamespaces) {
 		return nil
 	}
 	f := record.Fence{Epoch: epoch, AtMs: m.state.LogTimeMs}

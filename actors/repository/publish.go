@@ -3,12 +3,12 @@ package repository
 import (
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/prefetch"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -198,7 +198,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	if b.ns == nil || b.ns.IsDropped() {
 		return PublishResult{Code: UnknownNamespace}, nil
 	}
-	if p.flags&record.PacketNeedsRepo != 0 && r.LastSeq == 0 && m.state.Has(feature.NameRules) {
+	if p.flags&record.PacketNeedsRepo != 0 && r.LastSeq == 0 && !m.state.Replays(legacy.AnyName) {
 		return PublishResult{Code: NameNotAllowed}, nil
 	}
 	positioned := p.flags&record.PacketHasPosition != 0
@@ -217,7 +217,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return res, err
 		}
 	}
-	if len(p.payload) == 0 && m.state.Has(feature.StrippedResends) { // the leader removed the payload because it expected a duplicate (View.StripResend)
+	if len(p.payload) == 0 && !m.state.Replays(legacy.EmptyPayloads) { // the leader removed the payload because it expected a duplicate (View.StripResend)
 		return PublishResult{Code: Void}, nil
 	}
 	if code, err := b.checkRoom(p); code != OK || err != nil {
@@ -299,7 +299,7 @@ func (b *repoPublish) checkRoom(p *commandPacket) (Code, error) {
 // enforcesLimits reports whether a full backlog or namespace refuses p. Only workers can make room, so the packets that they
 // must send first have higher limits.
 func (b *repoPublish) enforcesLimits(p *commandPacket) bool {
-	if b.by != bySender || !b.m.state.Has(feature.WorkerHeadroom) || !wire.ProvenanceOf(p.fields).FromWorker {
+	if b.by != bySender || b.m.state.Replays(legacy.NoWorkerHeadroom) || !wire.ProvenanceOf(p.fields).FromWorker {
 		return b.by == bySender
 	}
 	return b.ns.IsBacklogFullForWorkers(b.r.RetainedPackets(), b.r.Bytes) || b.ns.IsFullForWorkers()

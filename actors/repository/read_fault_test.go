@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/feature"
@@ -165,7 +166,7 @@ func eventfulLog(t *testing.T, level uint64) *testCluster {
 	c.now += 8 * day
 	c.do(sweepOf(5))
 	c.do(together(expireOf(9), housekeepOf(9)))
-	c.do(settings(configure(4, feature.WorkerRecords, 0)))
+	c.do(settings(configure(4, feature.Newest, 0)))
 	c.do(parkOf(9))
 	c.do(dropOf(2))
 	c.now += 31 * day
@@ -176,12 +177,16 @@ func eventfulLog(t *testing.T, level uint64) *testCluster {
 }
 
 func TestFailedReadsAndDamageStopRareCommands(t *testing.T) {
-	for _, level := range []uint64{feature.StoredLevel - 1, feature.WorkerRecords} {
-		rep := newReplica(t, Options{})
-		for i, data := range eventfulLog(t, level).log {
+	for _, level := range []uint64{under(legacy.BlocksStay), feature.Newest} {
+		rep, log := newReplica(t, Options{}), eventfulLog(t, level).log
+		keyOnly := []byte{record.TableRepo, record.TableDead, record.TableRun, record.TableLane, record.TableLease, record.TableResult}
+		if level == feature.Newest { // housekeeping lists the redriven packets to update their deadlines
+			keyOnly = append(keyOnly, record.TableRedriven)
+		}
+		for i, data := range log {
 			index, what := uint64(i+1), fmt.Sprint("level ", level, ", entry ", i+1)
 			failEachRead(t, what, rep, func(m *Machine) error { return m.Apply(index, 1, data, &Effects{}) })
-			damageEachRecord(t, what, rep, []byte{record.TableRepo, record.TableDead, record.TableRun, record.TableLane, record.TableLease, record.TableResult}, func(m *Machine, eff *Effects) error {
+			damageEachRecord(t, what, rep, keyOnly, func(m *Machine, eff *Effects) error {
 				return m.Apply(index, 1, data, eff)
 			})
 			rep.apply(index, data)
@@ -227,7 +232,7 @@ func queriesWithAnswers(repo []byte, g GroupID, log [][]byte) map[string]func(*M
 
 // A failed read must not leave a cache or a scan floor that hides records from the next query.
 func TestQueryIsRightAfterAFailedRead(t *testing.T) {
-	log, rep := eventfulLog(t, feature.WorkerRecords).log, newReplica(t, Options{})
+	log, rep := eventfulLog(t, feature.Newest).log, newReplica(t, Options{})
 	for i, data := range log {
 		if rep.apply(uint64(i+1), data); i%3 != 0 {
 			continue

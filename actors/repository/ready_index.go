@@ -1,9 +1,9 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A lane is in the ready index exactly if it has waiting packets and is not leased, blocked or
@@ -75,7 +75,7 @@ func (m *Machine) noteTenant(g *state.Group, r *state.Repo, p *commandPacket) er
 	}
 	l, err := m.state.LoadLane(g, r)
 	if err == nil && l.Tenant != string(tenant) {
-		if m.state.Has(feature.TenantNaming) {
+		if !m.state.Replays(legacy.NoTenantMarks) {
 			l.Naming = m.namingOf(g, r, l)
 		}
 		l.Tenant, l.Dirty = string(tenant), true

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
@@ -83,7 +84,7 @@ func TestPacketsThatASeekNeedsAreNotEvicted(t *testing.T) {
 
 func TestKeptPacketsFromBeforeLevel10MakeRoom(t *testing.T) {
 	c := newCluster(t)
-	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = feature.Managed }, Filter{}))
+	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = under(legacy.NoSpareBytes) }, Filter{}))
 	c.limitDisk(1, 100, day)
 	c.offer("r", "a")
 	c.take(1, "r")

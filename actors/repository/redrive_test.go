@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -100,7 +100,7 @@ func TestRedriveLeavesOtherGroupsAlone(t *testing.T) {
 func TestLateResultLeavesTheIDAlone(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.ResultTTLMs = 2 * hour }))
-	c.setLevel(feature.Managed - 1) // from that level on, a waiting packet keeps its id
+	c.setLevel(under(legacy.NoWaitingIDs)) // at later levels, a waiting packet keeps its id
 	c.publishOne("a", withID("x"))
 	c.now += hour
 	if res := c.publishOne("a", withID("x")); res.Code != OK || res.Seq != 2 {
@@ -296,21 +296,17 @@ func TestReferenceSurvivesDeadLettersAndRedrives(t *testing.T) {
 	}
 }
 
-// In a rolling update, this build must keep the rules of the older one until the level rises.
-func TestOlderLevelKeepsItsRulesForRedrives(t *testing.T) {
-	const last = maxEarlierSeqs + 3
-	for level, want := range map[uint64][]Seq{feature.OriginalSeq - 1: {2, last}, feature.OriginalSeq: {1, 1}} {
-		c := newCluster(t)
-		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
-		c.publishOne("a", withID("x"))
-		for range last - 1 {
-			c.fail(1, "a")
-			c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
-		}
-		x := c.mustGrant(1, "a", 1)
-		first := x.Packets[0].FirstSeq
-		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
-		c.finish(1, "x", "ok")
-		testkit.Equal(t, "first sequence, and that of the id", []Seq{first, c.publishOne("a", withID("x")).Seq}, want)
+func TestOriginalSequenceSurvivesManyRedrives(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publishOne("a", withID("x"))
+	for range maxEarlierSeqs + 2 {
+		c.fail(1, "a")
+		c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
 	}
+	x := c.mustGrant(1, "a", 1)
+	first := x.Packets[0].FirstSeq
+	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
+	c.finish(1, "x", "ok")
+	testkit.Equal(t, "first sequence, and that of the id", []Seq{first, c.publishOne("a", withID("x")).Seq}, []Seq{1, 1})
 }

@@ -3,9 +3,9 @@ package repository
 import (
 	"encoding/binary"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -19,7 +19,7 @@ func (m *Machine) earlierSeqsOf(dead *record.Dead) []Seq {
 		return nil
 	}
 	list := append([]Seq{dead.RedriveOf}, dead.EarlierSeqs[:min(len(dead.EarlierSeqs), maxEarlierSeqs-1)]...)
-	if len(dead.EarlierSeqs) >= maxEarlierSeqs && m.state.Has(feature.OriginalSeq) {
+	if len(dead.EarlierSeqs) >= maxEarlierSeqs && !m.state.Replays(legacy.NoOriginalSeq) {
 		list[maxEarlierSeqs-1] = dead.EarlierSeqs[maxEarlierSeqs-1] // keep the original sequence: other groups know only that one
 	}
 	return list
@@ -113,7 +113,7 @@ func (m *Machine) expireRedriven(r *state.Repo, priority Priority, seq Seq) (kee
 		if keepMs := l.ExemptionMs(priority, seq); keepMs != 0 {
 			return keepMs, nil
 		}
-		if keepMs := m.retentionLeftMs(g, l, priority, x); keepMs > 0 && m.state.Has(feature.RedrivenRetention) {
+		if keepMs := m.retentionLeftMs(g, l, priority, x); keepMs > 0 && !m.state.Replays(legacy.SweepTakesRedriven) {
 			return keepMs, nil // the retention was extended, or a redrive in place has restarted it
 		}
 		if m.state.KeepsOrder(g, r.ID) { // at most the lane's head ends
@@ -167,21 +167,25 @@ func (m *Machine) deadLetterRedriven(g *state.Group, r *state.Repo, l *state.Lan
 // redriveInPlace restarts the retention of the dead letter that blocks a lane, and cancels its time
 // to live.
 func (m *Machine) redriveInPlace(g *state.Group, r *state.Repo, l *state.Lane, dead *record.Dead, seq Seq) error {
-	if dead.RedriveOf == 0 || m.state.Has(feature.InstantMarks) {
-		behind := l.InPlace[dead.Priority].After(seq)
-		l.InPlace[dead.Priority] = record.InPlaceRedrive{Seq: seq, AtMs: m.state.LogTimeMs}
-		if behind.Seq != 0 && m.state.Has(feature.InstantMarks) {
-			l.InPlace[dead.Priority].Behind = &behind
-		}
+	if m.state.Replays(legacy.RedriveOnlyUnblocks) {
+		return nil
 	}
+	x := record.InPlaceRedrive{Seq: seq, AtMs: m.state.LogTimeMs}
+	if behind := l.InPlace[dead.Priority].After(seq); behind.Seq != 0 {
+		x.Behind = &behind
+	}
+	if m.state.Replays(legacy.OneInPlace) {
+		x = replayInPlace(l, dead, x)
+	}
+	l.InPlace[dead.Priority] = x
 	if dead.RedriveOf == 0 {
 		return nil
 	}
-	x, err := m.state.LoadRedriven(g, r, dead.Priority, seq)
-	if err != nil || x == nil {
+	redriven, err := m.state.LoadRedriven(g, r, dead.Priority, seq)
+	if err != nil || redriven == nil {
 		return err
 	}
-	m.restartRetention(g, r, dead.Priority, x, m.state.LogTimeMs)
+	m.restartRetention(g, r, dead.Priority, redriven, m.state.LogTimeMs)
 	return nil
 }
 
@@ -195,9 +199,9 @@ func (m *Machine) retentionExemptionMs(r *state.Repo, l *state.Lane, priority Pr
 	return max(atMs+int64(m.state.LimitsOf(r).RetentionMs)-m.state.LogTimeMs, 0)
 }
 
-// The retention of a published packet is checked against the current setting. A redriven packet has a stored
-// deadline instead. So from feature.InstantMarks on, housekeeping recomputes all these deadlines when a retention
-// setting changes. A task record stores the key at which this work continues.
+// The retention of a published packet is checked against the current setting. A redriven packet has a stored deadline instead. So
+// housekeeping recomputes all these deadlines when a retention setting changes. A task record stores the key at which this work
+// continues.
 
 // restartRetention sets a redriven packet's deadline to the given log time plus the retention.
 func (m *Machine) restartRetention(g *state.Group, r *state.Repo, priority Priority, x *record.Redriven, fromMs int64) {
@@ -211,7 +215,7 @@ func (m *Machine) restartRetention(g *state.Group, r *state.Repo, priority Prior
 // retentionLeftMs returns the time until a redriven packet's retention ends; <= 0 means that it has ended. A longer
 // retention applies at once, even if the stored deadline is not updated yet or a restore changed the setting.
 func (m *Machine) retentionLeftMs(g *state.Group, l *state.Lane, priority Priority, x *record.Redriven) int64 {
-	if !m.state.Has(feature.InstantMarks) {
+	if m.state.Replays(legacy.FixedDeadlines) {
 		return x.DeadlineMs - m.state.LogTimeMs
 	}
 	return max(x.DeadlineMs, l.RedrivenAtMs(priority, x)+int64(g.Namespace.Limits.RetentionMs)) - m.state.LogTimeMs
@@ -219,7 +223,7 @@ func (m *Machine) retentionLeftMs(g *state.Group, l *state.Lane, priority Priori
 
 // retentionChanged starts or restarts the task that recomputes the deadlines of redriven packets.
 func (m *Machine) retentionChanged() {
-	if m.state.Has(feature.InstantMarks) {
+	if !m.state.Replays(legacy.FixedDeadlines) {
 		m.eff.set(m.state.Keys.Meta(record.MetaNewRetention), nil)
 	}
 }

@@ -3,6 +3,7 @@ package repository
 import (
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -31,7 +32,7 @@ func TestRedrivenPacketsFollowAChangeOfTheRetention(t *testing.T) {
 
 func TestRedrivenPacketsFollowAChangeFromBeforeLevelInstantMarks(t *testing.T) {
 	c := newCluster(t)
-	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = feature.Managed }, Filter{}))
+	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = under(legacy.FixedDeadlines) }, Filter{}))
 	c.publishRun("r", 1)
 	c.rejectFirst(1)
 	c.redriveAll(1)

@@ -6,10 +6,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -56,8 +56,9 @@ func (m *Machine) dropGroup(g *state.Group) {
 	}
 	g.Namespace.DeletedGroups++
 	m.indexNamespace(g.Namespace)
-	if at = len(m.state.DeletedGroups); m.state.Has(feature.Managed) { // the order after a restart, also for the groups of one entry
-		at, _ = slices.BinarySearchFunc(m.state.DeletedGroups, g, compareDeleted)
+	at, _ = slices.BinarySearchFunc(m.state.DeletedGroups, g, compareDeleted) // the order after a restart, also for the groups of one entry
+	if m.state.Replays(legacy.LooseRemoval) {
+		at = len(m.state.DeletedGroups)
 	}
 	m.state.DeletedGroups = slices.Insert(m.state.DeletedGroups, at, g)
 }
@@ -100,7 +101,7 @@ func (m *Machine) applyRemove(limit int) error {
 // expiry index refers to these records, and expiry checks skip deleted groups.
 func (m *Machine) deleteGroupRanges(g *state.Group) {
 	for _, table := range tablesWithRule(asRange) {
-		if m.state.Cfg.FeatureLevel >= tables[table].level && (table != record.TableTally || g.Account != nil) {
+		if m.state.Has(tables[table].level) && (table != record.TableTally || g.Account != nil && !m.state.Replays(legacy.NoTenants)) {
 			prefix := m.state.Keys.GroupPrefix(table, g.Cfg.ID)
 			m.eff.deleteRange(prefix, storage.PrefixEnd(prefix))
 		}
@@ -227,10 +228,10 @@ func (m *Machine) removeLanes(g *state.Group, limit int) (n int, done bool, err 
 	return n, len(names) < limit, nil
 }
 
-// reposToRemove returns the next repositories that a group's removal visits, escaped as in keys. From feature.Queues on it
-// omits those outside the group's patterns, so that deleting an empty group does not read all the other groups' backlogs.
+// reposToRemove returns the next repositories that a group's removal visits, escaped as in keys. It omits those outside the group's
+// patterns, so that deleting an empty group does not read all the other groups' backlogs.
 func (m *Machine) reposToRemove(g *state.Group, limit int) (escaped [][]byte, err error) {
-	if !m.state.Has(feature.Queues) {
+	if m.state.Replays(legacy.VisitsAllGroups) {
 		return m.repoNames(g.Namespace.Cfg.ID, g.Removal.After, limit)
 	}
 	names, err := m.state.ReposFrom(g, append(bytes.Clone(g.Removal.After), 0), limit)
@@ -252,7 +253,7 @@ func (m *Machine) removeLane(g *state.Group, r *state.Repo, limit int) (n int, d
 	}
 	for priority := range Priority(Priorities) {
 		room := limit - n
-		if m.state.Has(feature.Managed) { // without any room, a priority would count as done
+		if !m.state.Replays(legacy.LooseRemoval) { // without any room, a priority would count as done
 			room = max(room, 1)
 		}
 		k, done, err := remove(g, r, l, priority, room)

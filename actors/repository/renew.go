@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Most leases have no end in the state: their renewals are not logged, and a new leader restarts them. A lease gets a
@@ -15,8 +15,8 @@ import (
 // on. The leader logs every renewal of such a lease, so the stored end covers all promises. Apply never acts on that
 // time: the leader still proposes the expiry.
 //
-// Restarting a long lease would keep a dead worker's packets for hours after each change of leader. So from feature.TimeLeft
-// on, the lane stores when such a lease last started its length, and the leader logs its renewals too.
+// Restarting a long lease would keep a dead worker's packets for hours after each change of leader. So the lane stores when such a lease
+// last started its length, and the leader logs its renewals too.
 //
 // Frequent changes of leader would do the same to a short lease. So a leader also logs how much is left of an inherited
 // lease, until the worker renews it or settles a packet.
@@ -30,7 +30,7 @@ const (
 	timeLeft = OwnLength - 1
 )
 
-// Renewal sets the stored end of a lease. It requires feature.Queues.
+// Renewal sets the stored end of a lease.
 type Renewal struct {
 	Group GroupID
 	Repo  []byte
@@ -41,10 +41,10 @@ type Renewal struct {
 	Received  Seq
 	Unstarted uint32
 
-	// LeftMs, if not 0, is the time that a new leader gives the lease. The command then changes nothing else. It requires feature.TimeLeft.
+	// LeftMs, if not 0, is the time that a new leader gives the lease. The command then changes nothing else.
 	LeftMs uint32
 
-	// These fields require feature.SeparateReturns: see renew_packet.go.
+	// For these fields, see renew_packet.go.
 	Times  []PacketLength // the unsettled packets, if they return one by one
 	Hidden Seq            // if not 0, the lease has ended, and LeaseMs is the new time of this hidden packet
 }
@@ -71,13 +71,13 @@ func (e *EntryBuilder) AddRenewal(x *Renewal) {
 func (m *Machine) applyRenewal(body []byte) error {
 	d := decode.New(body)
 	x := Renewal{Group: GroupID(d.Uvarint()), Token: Token(d.Uvarint()), LeaseMs: uint32(d.Uvarint())}
-	if x.LeaseMs == timeLeft && m.state.Has(feature.TimeLeft) {
+	if x.LeaseMs == timeLeft {
 		x.LeftMs = uint32(d.Uvarint())
 	} else {
 		x.Received = Seq(d.Uvarint())
 	}
 	x.Unstarted, x.Repo = uint32(d.Uvarint()), d.Bytes()
-	if d.More() && m.state.Has(feature.SeparateReturns) {
+	if d.More() {
 		for x.Hidden = Seq(d.Uvarint()); d.More() && d.Err() == nil; {
 			x.Times = append(x.Times, PacketLength{Seq(d.Uvarint()), uint32(d.Uvarint())})
 		}
@@ -85,6 +85,7 @@ func (m *Machine) applyRenewal(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode renewal: %w", d.Err())
 	}
+	m.replayRenewal(&x)
 	out, err := m.renewLease(&x)
 	m.eff.Results.Renewals = append(m.eff.Results.Renewals, out)
 	return err
@@ -94,9 +95,6 @@ func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
 	g := m.state.Group(x.Group)
 	if g == nil {
 		return SettleOutcome{Code: UnknownGroup}, nil
-	}
-	if !m.state.Has(feature.Queues) {
-		return SettleOutcome{Code: Void}, nil
 	}
 	if x.Hidden != 0 {
 		code, err := m.renewHidden(g, x)
@@ -146,5 +144,5 @@ func (m *Machine) restartLease(g *state.Group, r *state.Repo, l *state.Lane) {
 // retriesForEver reports whether the group's attempts are unlimited. Such a group need not find out which packet of a
 // lease is at fault. So it delivers a failed packet together with the following ones, and an expiry counts for them all.
 func (m *Machine) retriesForEver(g *state.Group) bool {
-	return g.Cfg.MaxAttempts == 0 && m.state.Has(feature.Queues)
+	return g.Cfg.MaxAttempts == 0 && !m.state.Replays(legacy.LimitedAttempts)
 }

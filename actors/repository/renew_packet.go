@@ -7,9 +7,8 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// From feature.SeparateReturns on, the packets of a FIFO queue of SQS return one by one. The leader logs the time of each packet
-// (Renewal.Times), and ends the lease when the time of its first unsettled packet has passed. A packet with a later time
-// is then "hidden":
+// The packets of a FIFO queue of SQS return one by one. The leader logs the time of each packet (Renewal.Times), and ends the lease when
+// the time of its first unsettled packet has passed. A packet with a later time is then "hidden":
 //
 //   - No grant includes it, or a later packet of its priority, before its time.
 //   - Until then, the token of the ended lease can renew it, or settle it as done.

@@ -11,7 +11,7 @@ import (
 
 func TestOnlyAnExpiryHidesPackets(t *testing.T) {
 	for kind, want := range map[SettleKind]int{SettleExpire: 1, SettleRelease: 3} {
-		c := newClusterAt(t, feature.SeparateReturns, withUnlimitedAttempts)
+		c := newClusterAt(t, feature.Newest, withUnlimitedAttempts)
 		c.publish("a", 3)
 		token := c.mustGrant(1, "a", 3).Token
 		c.do(renewalOf(Renewal{Group: 1, Repo: []byte("a"), Token: token, LeaseMs: second, Times: []PacketLength{{1, second}, {2, day}, {3, 0}}}))
@@ -33,7 +33,7 @@ func TestGoldenBytesOfPacketTimes(t *testing.T) {
 
 func TestPacketStaysHiddenWhileLogTimeLeadsALittle(t *testing.T) {
 	for passed, want := range map[int64]int{5*second + 900: 1, 6 * second: 2} {
-		c := newClusterAt(t, feature.SeparateReturns, withUnlimitedAttempts)
+		c := newClusterAt(t, feature.Newest, withUnlimitedAttempts)
 		c.publish("a", 2)
 		token := c.mustGrant(1, "a", 2).Token
 		c.do(renewalOf(Renewal{Group: 1, Repo: []byte("a"), Token: token, Times: []PacketLength{{1, 0}, {2, 5 * second}}}))

@@ -42,14 +42,6 @@ func attemptsIn(res GrantResult) []uint32 {
 	return list
 }
 
-func TestRenewalNeedsItsLevel(t *testing.T) {
-	c := newClusterAt(t, feature.Splits, func(*GroupConfig) {})
-	c.publish("a", 1)
-	token := c.mustGrant(1, "a", 1).Token
-	testkit.Equal(t, "codes", []Code{c.renew(token, minute, 0).Code, c.renew(token, 0, 0).Code}, []Code{Void, Void})
-	testkit.Equal(t, "stored end", c.storedEnd(1, "a"), 0)
-}
-
 func TestUnlimitedAttemptsRepeatTheWholeLease(t *testing.T) {
 	c := newClusterAt(t, feature.Newest, withUnlimitedAttempts)
 	c.publish("a", 6)
@@ -104,7 +96,7 @@ func TestRenewalsAgainstModel(t *testing.T) {
 	seen := map[string]int{}
 	for _, seed := range []uint64{2, 3, 4, 6, 10} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m, ends := newCostlyModel(t, seed, feature.Queues), map[string]int64{}
+			m, ends := newCostlyModel(t, seed), map[string]int64{}
 			m.sel.seen = seen
 			for range 400 {
 				m.step()

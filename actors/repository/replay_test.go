@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
@@ -76,7 +77,7 @@ func checkRunCaches(t testing.TB, what string, g *state.Group, l *state.Lane, re
 
 // Whatever an entry changes only in memory is lost at a restart, and the replicas then differ.
 func TestRareCommandsStoreAllThatTheyChange(t *testing.T) {
-	for _, level := range []uint64{feature.StoredLevel - 1, feature.WorkerRecords} {
+	for _, level := range []uint64{under(legacy.BlocksStay), feature.Newest} {
 		rep := newReplica(t, Options{})
 		for i, data := range eventfulLog(t, level).log {
 			rep.apply(uint64(i+1), data)

@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A partition knows two things about schedules: the last published time of each one, and the highest
@@ -37,8 +36,7 @@ type ScheduledResult struct {
 	Code Code
 }
 
-// AddScheduled adds a command that publishes a schedule's packet, unless the schedule has already run for the same
-// or a later time. It requires feature.Managed.
+// AddScheduled adds a command that publishes a schedule's packet, unless the schedule has already run for the same or a later time.
 func (e *EntryBuilder) AddScheduled(s *Scheduled) {
 	e.beginCommand(cmdScheduled)
 	e.b = s.Time.Append(binary.AppendUvarint(binary.AppendUvarint(e.b, s.ID), s.Revision))
@@ -48,9 +46,8 @@ func (e *EntryBuilder) AddScheduled(s *Scheduled) {
 	e.endCommand()
 }
 
-// AddSyncSchedules adds a command that raises the partition's schedule revision, and deletes the ScheduleTime
-// records of the dropped schedules. Apply ignores the command if the partition's revision is higher. It requires
-// feature.Managed.
+// AddSyncSchedules adds a command that raises the partition's schedule revision, and deletes the ScheduleTime records of the dropped
+// schedules. Apply ignores the command if the partition's revision is higher.
 func (e *EntryBuilder) AddSyncSchedules(revision uint64, dropped []uint64) {
 	e.addNumbers(cmdSyncSchedules, append([]uint64{revision}, dropped...)...)
 }
@@ -134,7 +131,7 @@ func (m *Machine) applySyncSchedules(body []byte) error {
 // raiseScheduleRevision stores a higher revision. current is false for a lower one.
 func (m *Machine) raiseScheduleRevision(revision uint64) (current bool, err error) {
 	have, err := m.ScheduleRevision()
-	if err != nil || revision < have || !m.state.Has(feature.Managed) {
+	if err != nil || revision < have {
 		return false, err
 	}
 	if revision > have {

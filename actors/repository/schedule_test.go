@@ -7,7 +7,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/envelope"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -72,13 +71,6 @@ func TestOlderRevisionOfSchedulesIsRefused(t *testing.T) {
 	c.do(syncSchedulesOf(9, 7))
 	c.replicas[0].restart()
 	testkit.Equal(t, "deleted", answer(c.scheduled(7, 8, 200), c.records(record.TableScheduleTime), c.retainedSeqs("a")), answer(Stale, []int{0}, []Seq{1}))
-}
-
-func TestSchedulesWriteNothingBelowLevelManaged(t *testing.T) {
-	c := newCluster(t)
-	c.do(settings(func(c *Config) { c.FeatureLevel = feature.WorkerRecords }))
-	c.do(syncSchedulesOf(9))
-	testkit.Equal(t, "records", answer(c.scheduled(7, 9, 100), c.records(record.TableScheduleTime, record.TableScheduleRevision)), answer(Stale, []int{0, 0}))
 }
 
 func TestGoldenSchedules(t *testing.T) {

@@ -4,12 +4,11 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
 
-// sealRecords returns the golden records of feature.Splits.
+// sealRecords returns the golden records of a seal.
 func sealRecords() []goldenRecord {
 	keys := record.Keys{Partition: 258}
 	return []goldenRecord{
@@ -19,15 +18,14 @@ func sealRecords() []goldenRecord {
 	}
 }
 
-func clusterToSeal(t *testing.T, level uint64) *testCluster {
+func clusterToSeal(t *testing.T) *testCluster {
 	c, cfg := newCluster(t), DefaultConfig()
-	cfg.FeatureLevel = level
 	c.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
 	return c
 }
 
 func TestSealedPartitionChangesOnlyItsAppliedIndex(t *testing.T) {
-	c := clusterToSeal(t, feature.Splits)
+	c := clusterToSeal(t)
 	c.do(publishOf("r", packet("before")))
 	testkit.Equal(t, "the seal's entry is void", c.do((*EntryBuilder).AddSeal).Void, false)
 	want, logTime := storage.LogPosition{Index: c.index(), Term: 1}, c.now
@@ -54,11 +52,4 @@ func TestSealedPartitionChangesOnlyItsAppliedIndex(t *testing.T) {
 		}
 	})
 	testkit.Equal(t, "spilled runs", spilled, 1)
-}
-
-func TestSealNeedsItsFeatureLevel(t *testing.T) {
-	c := clusterToSeal(t, feature.Tenants)
-	c.do((*EntryBuilder).AddSeal)
-	_, sealed := c.first().Sealed()
-	testkit.Equal(t, "sealed, void", []any{sealed, c.do(publishOf("r", packet("after"))).Void}, []any{false, false})
 }

@@ -3,11 +3,11 @@ package repository
 import (
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -133,7 +133,7 @@ type Sent struct {
 }
 
 // AddSent adds a command that deletes the accepted packets of a queue, and sets the time of its next try. Apply ignores the command if
-// another has done so since the queue was read. It requires feature.Sends.
+// another has done so since the queue was read.
 func (e *EntryBuilder) AddSent(q *DueSends, x Sent) {
 	var bytes uint64
 	for _, n := range q.Held[:x.Accepted] {
@@ -192,7 +192,7 @@ func (m *Machine) continueSends(q *record.SendQueue, accepted uint64, forgotten 
 }
 
 func (b *repoPublish) isSend(p *commandPacket) bool {
-	return p.flags&record.PacketHasPosition != 0 && wire.IsSendProducer(p.producer) && b.m.state.Has(feature.Sends)
+	return p.flags&record.PacketHasPosition != 0 && wire.IsSendProducer(p.producer) && !b.m.state.Replays(legacy.NoState)
 }
 
 // hasRoomForSend reports whether a repository with a full backlog accepts a send. Sends have the room of workers' packets, which senders

@@ -5,11 +5,11 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/excerpt"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -29,10 +29,11 @@ func (m *Machine) applySettle(kind byte, body []byte) (settledPackets, error) {
 		flags, cost = d.Uvarint(), d.Uvarint()
 	}
 	s := Settle{Group: GroupID(d.Uvarint()), Repo: d.Bytes(), Token: Token(d.Uvarint()), Through: Seq(d.Uvarint())}
-	switch s.Kind = SettleKind(d.Byte()); {
-	case s.Kind == record.SettleRetryAfter:
+	s.Kind = SettleKind(d.Byte())
+	switch s.Kind {
+	case record.SettleRetryAfter:
 		s.Kind, s.RetryAfterMs = SettleRetry, d.Uvarint()
-	case s.Kind == record.SettleUncharged && m.AllowsUncharged():
+	case record.SettleUncharged:
 		s.Kind, s.RetryAfterMs, s.Uncharged = SettleRetry, d.Uvarint(), true
 	}
 	s.Failed, s.Error = Seq(d.Uvarint()), d.Bytes()
@@ -48,14 +49,13 @@ func (m *Machine) applySettle(kind byte, body []byte) (settledPackets, error) {
 	if flags&settleHasCost != 0 {
 		s.Cost = new(uint32(cost))
 	}
-	if flags&settleHolds != 0 && s.Kind == SettleRetry && m.state.Has(feature.Holds) {
+	flags = m.replaySettleFlags(flags)
+	if flags&settleHolds != 0 && s.Kind == SettleRetry {
 		s.HoldGroup, s.Uncharged = true, true
 	}
 	s.HoldTenant = flags&settleHoldsTenant != 0 && s.Kind == SettleRetry
 	s.Paid = flags&settleIsPaid != 0 && s.Kind == SettleRetry
-	if m.state.Has(feature.UnstartedRefund) {
-		s.Unstarted = uint32(flags >> settleUnstartedShift)
-	}
+	s.Unstarted = uint32(flags >> settleUnstartedShift)
 	s.Ahead, s.Late = ahead, flags&settleIsLate != 0 && len(ahead) == 1
 	s.settled, m.heldTenant = settledPackets{group: m.state.Group(s.Group), repo: s.Repo}, nil
 	out, err := m.settleLane(&s)
@@ -72,10 +72,11 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 	if g == nil {
 		return SettleOutcome{Code: UnknownGroup}, nil
 	}
-	if m.state.Has(feature.Managed) && namespace.Of(s.Repo) != g.Namespace.Cfg.ID { // loading the lane could store it
+	if namespace.Of(s.Repo) != g.Namespace.Cfg.ID && !m.state.Replays(legacy.NoNamespaces) { // loading the lane could store it
 		return SettleOutcome{Code: Stale, Ended: true}, nil
 	}
-	if s.HoldTenant = s.HoldTenant && m.hasTenantHolds(g); s.HoldGroup || s.HoldTenant {
+	s.HoldTenant = s.HoldTenant && m.hasTenantHolds(g)
+	if s.HoldGroup || s.HoldTenant {
 		if err := m.openAccount(g); err != nil {
 			return SettleOutcome{}, err
 		}
@@ -89,7 +90,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 		if code == Stale && s.Late && l.Times != nil {
 			code, err = m.settleHidden(g, r, l, s)
 		}
-		if code == Stale && err == nil && s.Late && g.Cfg.LateDone && m.state.Has(feature.Queues) {
+		if code == Stale && err == nil && s.Late && g.Cfg.LateDone {
 			code, err = m.settleLate(g, r, l, s)
 		}
 		return SettleOutcome{Code: code, Ended: true}, err
@@ -110,7 +111,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 			return SettleOutcome{}, err
 		}
 	}
-	if s.Kind == SettleDone && (s.Failed != 0 || l.ReturnedFrom != 0) && m.state.Has(feature.Queues) {
+	if s.Kind == SettleDone && (s.Failed != 0 || l.ReturnedFrom != 0) && !m.state.Replays(legacy.InOrderOnly) {
 		if err := m.returnAhead(g, r, l, s); err != nil {
 			return SettleOutcome{}, err
 		}
@@ -167,7 +168,7 @@ func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s 
 	if through > l.LeaseLast || s.Failed > l.LeaseLast {
 		return true, nil
 	}
-	if n := len(s.Ahead); n > 0 && (s.Kind != SettleDone && s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.Has(feature.Queues) || g.Cfg.Stateful) {
+	if n := len(s.Ahead); n > 0 && (s.Kind != SettleDone && s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || g.Cfg.Stateful || m.state.Replays(legacy.InOrderOnly)) {
 		return true, nil
 	}
 	if !s.Kind.IsFailure() {
@@ -190,7 +191,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	}
 	l.Worker, l.LeasedMs, l.LeaseEndMs, l.RenewedMs, l.LeaseLeftMs, l.ReturnedFrom, l.LeaseOutlet = nil, 0, 0, 0, 0, 0, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: through})
-	if m.state.Has(feature.Queues) {
+	if !m.state.Replays(legacy.InOrderOnly) {
 		rememberLease(g, l)
 	}
 	complete := l.Cursors[priority] >= l.LeaseLast
@@ -213,7 +214,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 		return false, err
 	}
 	failure := Failure{AtMs: m.state.LogTimeMs, Silent: true, Error: "lease expired"}
-	if m.state.Has(feature.WorkerRecords) {
+	if !m.state.Replays(legacy.NoWorkers) {
 		failure.Worker = worker
 	}
 	seed := m.crashSeed(r, token)
@@ -235,7 +236,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	} else if l.BlockedSeq != 0 || g.Cfg.OrderPolicy == OrderPark {
 		m.state.NoteSuspect(g.Cfg.ID, r.ID, state.LastingSuspect)
 	}
-	if s.HoldGroup && m.state.Has(feature.ResumeEndsHold) || s.HoldTenant { // only the hold delays the packet, so that a resume ends the delay
+	if s.HoldGroup && !m.state.Replays(legacy.HoldDelaysPacket) || s.HoldTenant { // only the hold delays the packet, so that a resume ends the delay
 		return dead, err
 	}
 	if after := m.state.LogTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
@@ -248,7 +249,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 // crashSeed returns the seed for a suspect packet's delay. A dead worker's leases expire together, and those of one entry share their
 // token. So the repository is mixed in.
 func (m *Machine) crashSeed(r *state.Repo, token Token) uint64 {
-	if !m.state.Has(feature.SpreadRetries) {
+	if m.state.Replays(legacy.JointRetries) {
 		return uint64(token)
 	}
 	return uint64(token) + xxhash.Sum64String(r.ID)
@@ -260,7 +261,7 @@ const suspectReleaseMs = 1000
 
 // delayIfSuspect is called when a worker releases a lease.
 func (m *Machine) delayIfSuspect(r *state.Repo, l *state.Lane) {
-	if h := &l.Heads[l.LeasePriority]; h.Seq > l.Cursors[l.LeasePriority] && h.Failures.Newest().Silent && m.state.Has(feature.SpreadRetries) {
+	if h := &l.Heads[l.LeasePriority]; h.Seq > l.Cursors[l.LeasePriority] && h.Failures.Newest().Silent && !m.state.Replays(legacy.JointRetries) {
 		h.NotBeforeMs = m.state.LogTimeMs + 1 + int64(m.crashSeed(r, l.Token)%suspectReleaseMs)
 	}
 }
@@ -268,7 +269,7 @@ func (m *Machine) delayIfSuspect(r *state.Repo, l *state.Lane) {
 // blameOf returns the cause of a failure that counts no attempt.
 func (m *Machine) blameOf(s *Settle) Blame {
 	switch {
-	case !m.state.Has(feature.Blame):
+	case m.state.Replays(legacy.NoBlame):
 		return BlamePacket
 	case s.HoldGroup:
 		return BlameGroup
@@ -299,7 +300,7 @@ func (m *Machine) failUncharged(g *state.Group, l *state.Lane, x *record.Packet,
 	}
 	h.Failures = h.Failures.Add(failure)
 	steps := len(h.Failures)
-	if m.state.Has(feature.BoundedBackoff) {
+	if !m.state.Replays(legacy.EndlessBackoff) {
 		steps = min(steps, maxUnchargedSteps)
 	}
 	h.NotBeforeMs = max(m.state.LogTimeMs+g.Cfg.Backoff(uint32(steps), seed), 1)

@@ -3,14 +3,14 @@ package repository
 import (
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// From feature.Queues on, a packet can be done although it is not the first of its lane. It is then "done ahead" if its
-// lease is open, and "done late" if its lease has ended. In both cases it leaves the lane like a packet that is
-// cancelled in one group (gap.go), so that no later lease includes it.
+// A packet can be done although it is not the first of its lane. It is then "done ahead" if its lease is open, and "done late" if its
+// lease has ended. In both cases it leaves the lane like a packet that is cancelled in one group (gap.go), so that no later lease
+// includes it.
 
 // settleAhead settles the packets in s.Ahead under the open lease. If no packet of the lease is left, it moves the
 // cursor to the lease's end.
@@ -54,7 +54,7 @@ func (m *Machine) returnAhead(g *state.Group, r *state.Repo, l *state.Lane, s *S
 		m.touchLane(g, r, l)
 	}
 	head, err := m.state.NextWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority])
-	if head.Info.Seq >= l.ReturnedFrom || head.Info.Seq == 0 && m.state.Has(feature.StableReturns) {
+	if head.Info.Seq >= l.ReturnedFrom || head.Info.Seq == 0 && !m.state.Replays(legacy.UnstableReturns) {
 		s.Kind = SettleRelease
 	}
 	return err
@@ -185,9 +185,9 @@ func (m *Machine) settleLate(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 	return OK, m.supersedeRevoked(r, m.eff.Results.Revoked[revoked:])
 }
 
-// endedBefore reports whether a token is too old for a packet. A lease that grows also has packets that were published after its
-// grant. So from feature.LateDoneGuards on, a token that the lane still remembers is never too old.
+// endedBefore reports whether a token is too old for a packet. A lease that grows also has packets that were published after its grant.
+// So a token that the lane still remembers is never too old.
 func (m *Machine) endedBefore(l *state.Lane, token Token, p *record.Packet) bool {
 	remembered := slices.ContainsFunc(l.Ended[:], func(x record.EndedLease) bool { return x.Token == token })
-	return uint64(token) < p.Ref.Index && (!remembered || !m.state.Has(feature.LateDoneGuards))
+	return uint64(token) < p.Ref.Index && (!remembered || m.state.Replays(legacy.UnguardedLateDone))
 }

@@ -39,14 +39,6 @@ func TestAnyOrderFormats(t *testing.T) {
 	testkit.Equal(t, "command", hex.EncodeToString(command), "47010d000000"+"0107"+"0400"+"030172090000000000")
 }
 
-func TestAheadNeedsItsLevel(t *testing.T) {
-	c := newClusterAt(t, feature.Splits, acceptsLate)
-	c.publishRun("r", 2)
-	x := c.mustGrant(1, "r", 2)
-	out := c.do(settleOf(Settle{Group: 1, Repo: []byte("r"), Token: x.Token, Ahead: []Seq{2}})).Settles[0]
-	testkit.Equal(t, "any order, outcome", answer(x.AnyOrder, out), answer(false, SettleOutcome{Code: BadSettlement}))
-}
-
 func TestLeaseEndsWhenOnlyReturnedPacketsAreLeft(t *testing.T) {
 	c := newClusterAt(t, feature.Newest, nil)
 	c.publishRun("r", 4)
@@ -80,17 +72,15 @@ func TestMadeUpLateSettlementsAreRefused(t *testing.T) {
 }
 
 func TestLateDoneOfAPacketThatWasPublishedAfterItsLeaseBegan(t *testing.T) {
-	for level, want := range map[uint64]Code{feature.Queues: Stale, feature.Newest: OK} {
-		c := newClusterAt(t, level, acceptsLate)
-		c.publishRun("r", 1)
-		token := c.mustGrant(1, "r", 1).Token
-		c.publishRun("r", 1)
-		c.do(func(e *EntryBuilder) {
-			e.AddGrant(&Grant{Group: 1, Repo: []byte("r"), MaxPackets: 1, MaxBytes: 1 << 20, Grows: token, After: 1})
-		})
-		c.settle(Settle{Group: 1, Repo: []byte("r"), Token: token, Kind: SettleExpire})
-		testkit.Equal(t, "late settlement of the added packet", c.doneLate("r", token, 2), want)
-	}
+	c := newClusterAt(t, feature.Newest, acceptsLate)
+	c.publishRun("r", 1)
+	token := c.mustGrant(1, "r", 1).Token
+	c.publishRun("r", 1)
+	c.do(func(e *EntryBuilder) {
+		e.AddGrant(&Grant{Group: 1, Repo: []byte("r"), MaxPackets: 1, MaxBytes: 1 << 20, Grows: token, After: 1})
+	})
+	c.settle(Settle{Group: 1, Repo: []byte("r"), Token: token, Kind: SettleExpire})
+	testkit.Equal(t, "late settlement of the added packet", c.doneLate("r", token, 2), OK)
 }
 
 func TestLateDoneOfAnUnorderedPacket(t *testing.T) {

@@ -22,52 +22,44 @@ func (c *testCluster) expireReceived() {
 }
 
 func TestLateDoneFromBeforeASeekLeavesTheReplay(t *testing.T) {
-	for level, want := range map[uint64][]any{feature.Newest: {Stale, []string{"1", "2"}}, feature.Queues: {OK, []string{"1"}}} {
-		c := newClusterAt(t, level, acceptsLate)
-		c.do(keepFor(1, day))
-		c.publishRun("r", 2)
-		old := c.expiredLease("r", 2)
-		c.take(1, "r")
-		c.markAndWalk(Mark{Group: 1, Request: 1, Kind: MarkSeek})
-		c.expiredLease("r", 2)
-		c.replicas[0].restart()
-		testkit.Equal(t, "answer, delivered", answer(c.doneLate("r", old, 2), c.deliver(1)), want)
-	}
+	c := newClusterAt(t, feature.Newest, acceptsLate)
+	c.do(keepFor(1, day))
+	c.publishRun("r", 2)
+	old := c.expiredLease("r", 2)
+	c.take(1, "r")
+	c.markAndWalk(Mark{Group: 1, Request: 1, Kind: MarkSeek})
+	c.expiredLease("r", 2)
+	c.replicas[0].restart()
+	testkit.Equal(t, "answer, delivered", answer(c.doneLate("r", old, 2), c.deliver(1)), answer(Stale, []string{"1", "2"}))
 }
 
 func TestSeekResetsTheAttemptsOfPacketsThatStillWait(t *testing.T) {
-	for level, want := range map[uint64]uint32{feature.Newest: 1, feature.Queues: 2} {
-		c := newClusterAt(t, level, withUnlimitedAttempts)
-		c.publishRun("r", 2)
-		c.expireReceived()
-		c.markAndWalk(Mark{Group: 1, Request: 1, Kind: MarkSeek})
-		testkit.Equal(t, "attempt", c.mustGrant(1, "r", 2).Attempt, want)
-	}
+	c := newClusterAt(t, feature.Newest, withUnlimitedAttempts)
+	c.publishRun("r", 2)
+	c.expireReceived()
+	c.markAndWalk(Mark{Group: 1, Request: 1, Kind: MarkSeek})
+	testkit.Equal(t, "attempt", c.mustGrant(1, "r", 2).Attempt, 1)
 }
 
 func TestRedriveInPlaceResetsTheAttemptsOfExpiredLeases(t *testing.T) {
-	for level, want := range map[uint64]uint32{feature.Newest: 1, feature.Queues: 2} {
-		c := newClusterAt(t, level, func(g *GroupConfig) { g.MaxAttempts, g.OrderPolicy = 0, OrderBlock })
-		c.publishRun("r", 2)
-		c.expireReceived()
-		c.fail(1, "r")
-		c.redriveAll(1)
-		x := c.mustGrant(1, "r", 2)
-		testkit.Equal(t, "attempt, expired leases of the next packet", answer(x.Attempt, x.Expired.Count(PriorityNormal, 2)), answer(want, uint32(1)))
-	}
+	c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.MaxAttempts, g.OrderPolicy = 0, OrderBlock })
+	c.publishRun("r", 2)
+	c.expireReceived()
+	c.fail(1, "r")
+	c.redriveAll(1)
+	x := c.mustGrant(1, "r", 2)
+	testkit.Equal(t, "attempt, expired leases of the next packet", answer(x.Attempt, x.Expired.Count(PriorityNormal, 2)), answer(uint32(1), uint32(1)))
 }
 
 func TestDeadLetterOutlivesItsExpiredReplay(t *testing.T) {
-	for level, want := range map[uint64][]Seq{feature.Newest: {1}, feature.Queues: nil} {
-		c := newClusterAt(t, level, deletingAfter(minute))
-		c.do(keepFor(1, day))
-		c.publishRun("r", 1)
-		c.fail(1, "r")
-		c.markAndWalk(Mark{Group: 1, Request: 1, Kind: MarkSeek})
-		c.now += hour
-		c.do(expireOf(9))
-		testkit.Equal(t, "delivered, dead letters", answer(c.take(1, "r"), c.deadSeqs(1)), answer([]Seq(nil), want))
-	}
+	c := newClusterAt(t, feature.Newest, deletingAfter(minute))
+	c.do(keepFor(1, day))
+	c.publishRun("r", 1)
+	c.fail(1, "r")
+	c.markAndWalk(Mark{Group: 1, Request: 1, Kind: MarkSeek})
+	c.now += hour
+	c.do(expireOf(9))
+	testkit.Equal(t, "delivered, dead letters", answer(c.take(1, "r"), c.deadSeqs(1)), answer([]Seq(nil), []Seq{1}))
 }
 
 // A cancel or a result renews an id. By then the partition may have forgotten which copy had it.

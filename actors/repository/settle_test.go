@@ -6,7 +6,9 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -139,7 +141,7 @@ func TestAttemptsBelongToOnePacket(t *testing.T) {
 
 // A lease expires after a restart, and perhaps after the feature level rose.
 func TestExpiredLeaseNamesItsWorker(t *testing.T) {
-	for levels, want := range map[[2]uint64]Worker{{6, 6}: {}, {6, 7}: {Name: "session"}, {7, 7}: {Name: "ci-4", Version: "v2"}} {
+	for levels, want := range map[[2]uint64]Worker{{under(legacy.NoWorkers), feature.Newest}: {Name: "session"}, {feature.Newest, feature.Newest}: {Name: "ci-4", Version: "v2"}} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel = levels[0] }, func(g *GroupConfig) { g.MaxAttempts = 1 }))
 		c.publish("a", 1)

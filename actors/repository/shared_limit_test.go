@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// These tests cover the limits of feature.Tenants: several windows, shared limits, and limits for tenants.
+// These tests cover several windows, shared limits, and limits for tenants.
 
 func per(most uint64, period Period) Limit { return Limit{Most: most, Period: period} }
 
@@ -68,7 +68,7 @@ func addLevelTenantsLimits(c *GroupConfig, rng *rand.Rand) {
 	}
 }
 
-// tenantsCluster returns a partition at feature.Tenants, with packets in the repositories "a/1", "a/2", "b/1" and "b/2".
+// tenantsCluster returns a partition with packets in the repositories "a/1", "a/2", "b/1" and "b/2".
 func tenantsCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	c := newClusterAt(t, feature.Newest, groups...)
 	for _, repo := range []string{"a/1", "a/2", "b/1", "b/2"} {
@@ -261,7 +261,7 @@ func TestFailedReadsAndDamageOfTalliesAreReported(t *testing.T) {
 // FuzzSharedLimitCommands applies arbitrary commands after a prefix of sharedLimitLog. The Machine must not panic.
 func FuzzSharedLimitCommands(f *testing.F) { fuzzAfterLog(f, sharedLimitLog(f)) }
 
-// sharedLimitRecords returns the golden records of the limits that require feature.Tenants.
+// sharedLimitRecords returns the golden records of these limits.
 func sharedLimitRecords() []goldenRecord {
 	const at = 1_700_000_000_123
 	keys, loan := record.Keys{Partition: 0x0102}, Loan{Lent: Amount{4: 1000, SetResources: 50}, Returned: Amount{1, 2, 3, 4}, Joins: 1}

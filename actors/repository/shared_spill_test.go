@@ -29,7 +29,7 @@ func TestDeadLetterOfALargeSpilledPacketCopiesNothing(t *testing.T) {
 		"erased after its run":       {settleOther, func(c *testCluster) { c.erase("a", 1, "") }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newClusterAt(t, feature.SharedSpill, nil, nil)
+			c := newClusterAt(t, feature.Newest, nil, nil)
 			c.do(publishOf("a", packet(content)))
 			ref := testkit.Must(c.first().Packets([]byte("a"), 0, 1, nil))[0].Ref
 			c.spillAll(c.replicas[0])
@@ -47,7 +47,7 @@ func TestDeadLetterOfALargeSpilledPacketCopiesNothing(t *testing.T) {
 
 func TestSplitCopiesASharedPayload(t *testing.T) {
 	content, repo := strings.Repeat("x", 64<<10), repoIn(upperHalf, "acme/")
-	c := newClusterAt(t, feature.SharedSpill, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	c.do(publishOf(repo, packet(content)))
 	ref := testkit.Must(c.first().Packets([]byte(repo), 0, 1, nil))[0].Ref
 	c.spillAll(c.replicas[0])

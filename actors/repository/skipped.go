@@ -3,14 +3,13 @@ package repository
 import (
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// From feature.InstantMarks on, a packet that an operator removed from the group gets a skip record, so that queries
-// can say why it was not processed. The record is kept for
-// as long as a resend can be a duplicate of the packet.
+// A packet that an operator removed from the group gets a skip record, so that queries can say why it was not processed. The record is
+// kept for as long as a resend can be a duplicate of the packet.
 
 // longestIDMs returns the maximum time for which a finished packet's id is remembered. This is the dedup window,
 // unless a webhook or a result in any group keeps ids for longer.
@@ -52,7 +51,7 @@ func (m *Machine) storeUnprocessed(g *state.Group, r *state.Repo, seqs []Seq, x 
 
 // mayHaveOldOutcomes reports whether a waiting packet may have been finished or skipped before, and may still have a record of that.
 func (m *Machine) mayHaveOldOutcomes(g *state.Group) bool {
-	return g.Walk != nil && m.state.Has(feature.InstantMarks) && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.state.LogTimeMs)
+	return g.Walk != nil && !m.state.Replays(legacy.LateMarks) && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.state.LogTimeMs)
 }
 
 // forgetOutcomesOf deletes a group's old results and records of skips for a packet, under every sequence that the packet has had.

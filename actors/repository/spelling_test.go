@@ -3,7 +3,7 @@ package repository
 import (
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 )
 
 const oddName = "acme/api\n"
@@ -28,7 +28,7 @@ func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		c := newCluster(t)
 		c.spelling(SpellingOpen) // there are no settings yet
-		c.do(settings(func(cfg *Config) { cfg.FeatureLevel = feature.NameRules - 1 }))
+		c.do(settings(func(cfg *Config) { cfg.FeatureLevel = under(legacy.AnyName) }))
 		c.spelling(SpellingOpen)
 		want, code := SpellingClosed, NameNotAllowed
 		if taken {
@@ -44,16 +44,6 @@ func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 		c.replicas[0].restart()
 		c.spelling(want)
 		c.compare()
-	}
-}
-
-// Below the level the RequireRepo flag is ignored, because an older node applies the same entry
-// without knowing it.
-func TestMarkCountsFromTheLevelOn(t *testing.T) {
-	c := newCluster(t)
-	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = feature.NameRules - 1 }))
-	if res := c.publishOne(oddName, existing(packet("x"))); res.Code != OK {
-		t.Errorf("%+v", res)
 	}
 }
 

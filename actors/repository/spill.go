@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // The spill is a replica's local copy of the payloads that are still needed when the log is
@@ -64,7 +64,7 @@ func (w *spillWriter) copy(x state.SpillRange) (err error) {
 		return fmt.Errorf("spill entry %d: reference [%d,%d) is outside the entry of %d bytes", x.Index, x.From, x.To, len(w.data))
 	}
 	m.vbuf = record.AppendSpill(m.vbuf[:0], x.From, w.data[x.From:x.To])
-	if x.Kind == record.SpillRun && m.state.Has(feature.Managed) { // the bytes between the packets may be those of an erased one
+	if x.Kind == record.SpillRun && !m.state.Replays(legacy.NoWithdrawals) { // the bytes between the packets may be those of an erased one
 		record.BlankGaps(m.vbuf, x.Packets)
 	}
 	m.eff.reserve(len(m.vbuf))
@@ -137,7 +137,7 @@ func (m *Machine) spillSeparately(ref Ref) {
 	if err != nil || !ok {
 		return
 	}
-	if ref.Length >= record.MinSharedBytes && record.HoldsOnly(spilled, ref) && m.state.Has(feature.SharedSpill) {
+	if ref.Length >= record.MinSharedBytes && record.HoldsOnly(spilled, ref) && !m.state.Replays(legacy.NoSharedSpill) {
 		m.storeSharedSpill(ref.Index, ref.Offset, record.SharedSpill{Base: ref.Base})
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -148,7 +149,7 @@ func TestCatchUpFollowsASweepWithinAnAgeRecord(t *testing.T) {
 
 // The level rises while the children are prepared. Both leases were charged in the same step of their windows.
 func TestSplitMovesAChargeWithItsLease(t *testing.T) {
-	c := newClusterAt(t, feature.Queues, func(g *GroupConfig) {
+	c := newClusterAt(t, under(legacy.UnevenSplit), func(g *GroupConfig) {
 		g.FairBy, g.Budget, g.BudgetPeriodMs = "owner", 100, day
 		g.SetTenantLimit(tenantLimit(EveryTenant, ResourceCost, per(100, day)))
 	})
@@ -165,7 +166,7 @@ func TestSplitMovesAChargeWithItsLease(t *testing.T) {
 	}
 	s := prepareSplit(c, 0)
 	testkit.Equal(t, "the upper child's use at the released level", used(s.check()[upperHalf].m), []uint64{0, 0})
-	c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel = feature.SplitRetention }))
+	c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel = feature.Newest }))
 	s.catchUp()
 	for half, child := range s.check() {
 		testkit.Equal(t, "use", used(child.m), [][]uint64{{50, 50}, {20, 20}}[half])
@@ -184,7 +185,7 @@ func retentionRecords() []goldenRecord {
 }
 
 func TestChildRetainsWhatItsParentDidUntilItIsToldOtherwise(t *testing.T) {
-	for level, want := range map[uint64]bool{feature.Queues: true, feature.SplitCharges: false} {
+	for level, want := range map[uint64]bool{under(legacy.UnevenSplit): true, feature.Newest: false} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel, c.RetentionBytes = level, 11 }, nil))
 		c.publishRun(repoIn(upperHalf, "r"), 11)

@@ -6,13 +6,12 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
 // A charge belongs to its lease, because only the lease's partition can refund, correct or renew it. So the upper child gets what a
 // refund of all its open leases would take from the parent's windows. The lower child keeps the rest, which includes the charges of all
-// ended leases. Below feature.SplitCharges it keeps all charges.
+// ended leases.
 
 // leaseCharges says how many of the upper child's open leases have each charge.
 type leaseCharges map[record.Charge]uint64
@@ -51,17 +50,15 @@ func (h *Halves) countLease(id GroupID, repo []byte, l *record.Lane, factor uint
 
 // readConfig follows the parent's settings, because its feature level may rise between two rounds.
 func (h *Halves) readConfig(parent Reader) error {
-	had := h.dividesCharges()
+	had := h.splitsEvenly()
 	_, err := lookUp(parent, h.keys.Meta(record.MetaConfig), h.cfg.Decode)
-	if h.dividesCharges() != had {
+	if h.splitsEvenly() != had {
 		for key := range h.upper.tallies {
 			h.staleTallies[key] = true
 		}
 	}
 	return err
 }
-
-func (h *Halves) dividesCharges() bool { return h.cfg.FeatureLevel >= feature.SplitCharges }
 
 // refundLeases refunds n leases with the same charge. The order of such refunds does not affect the result.
 func refundLeases(meters record.Meters, c *record.Charge, n uint64) {
@@ -82,7 +79,7 @@ func (h *Halves) divideAccount(cfg *GroupConfig, lower, upper *record.Account) {
 		if c.HoldEpoch != 0 && c.HoldEpoch == lower.Loan.Hold.Epoch {
 			trials += n
 		}
-		if h.dividesCharges() {
+		if h.splitsEvenly() {
 			refundLeases(lower.AppendMeters(nil, cfg, c.Windows), &c, n)
 		}
 	}
@@ -99,13 +96,14 @@ func (h *Halves) divideTally(key, value []byte) (halfValues, error) {
 	}
 	upper.Restraint = lower.Restraint
 	charges, leases := h.upper.tallies[string(key)], uint64(0)
-	if h.dividesCharges() && charges != nil {
+	if h.splitsEvenly() && charges != nil {
 		for _, m := range lower.Meters {
 			upper.Meters = append(upper.Meters, record.Meter{Kind: m.Kind, Period: m.Period, Window: new(slices.Clone(*m.Window))})
 		}
 	}
 	for c, n := range charges {
-		if leases += n; h.dividesCharges() {
+		leases += n
+		if h.splitsEvenly() {
 			refundLeases(lower.Meters, &c, n)
 		}
 	}

@@ -4,14 +4,13 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A split halves Config.RetentionBytes, but one child may have all of the parent's packets. So the heirs of each of the cluster's first
 // partitions keep its share together: each may exceed its own part by what the others leave unused. A child starts with all that its parent
 // was allowed, and its leader then follows the other heirs' use (node/internal/admin/disklimit).
 
-// AddExtraRetention adds a command that sets how many bytes the partition may retain above Config.RetentionBytes. It requires feature.SplitRetention.
+// AddExtraRetention adds a command that sets how many bytes the partition may retain above Config.RetentionBytes.
 func (e *EntryBuilder) AddExtraRetention(bytes uint64) { e.addNumbers(cmdExtraRetention, bytes) }
 
 func (m *Machine) applyExtraRetention(body []byte) error {
@@ -20,9 +19,7 @@ func (m *Machine) applyExtraRetention(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode extra retention: %w", d.Err())
 	}
-	if m.state.Has(feature.SplitRetention) {
-		m.state.Stats.ExtraRetentionBytes, m.statsDirty = bytes, true
-	}
+	m.state.Stats.ExtraRetentionBytes, m.statsDirty = bytes, true
 	return nil
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -45,7 +44,7 @@ func divideConfig(value []byte) (halfValues, error) {
 func (h *Halves) divideStats(value []byte) (values halfValues, err error) {
 	var s record.Stats
 	logTimeMs, buckets, err := s.Decode(value)
-	if h.cfg.FeatureLevel >= feature.SplitRetention {
+	if h.splitsEvenly() {
 		s.ExtraRetentionBytes += h.cfg.RetentionBytes - halveRetention(h.cfg.RetentionBytes)
 	}
 	for half, counts := range h.dividePackets(namespace.Default, s.PacketCounts) {

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit"
@@ -193,7 +192,7 @@ func TestSplitAmongMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 6)) {
 		seed := *modelFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: feature.Tenants, moreRepos: int(seed % 3 * 2)}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: previousLevel, moreRepos: int(seed % 3 * 2)}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			run := func(x *mixedRun) {
 				x.now += int64(x.oneOf(0, 0, 1, 1, second, second, minute, 10*minute))
@@ -228,7 +227,7 @@ func TestSplitAmongMixedEntries(t *testing.T) {
 func TestSplitOfTheModel(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 2)) {
 		seed := *modelFirst + i
-		m := newModelIn(t, seed, namespace.ID(seed%2), startLevel(seed, 0))
+		m := newModelIn(t, seed, namespace.ID(seed%2), startLevel(seed))
 		s := prepareSplit(m.testCluster, seed)
 		for step := 0; step < 200 && !t.Failed(); step++ {
 			if m.step(); step%10 == 9 {

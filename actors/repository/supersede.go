@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -93,7 +93,8 @@ func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Value
 		s.m.touchLane(s.g, s.r, s.l)
 	}
 	s.m.unlistDelayed(s.g, s.r, v)
-	if v.Hash = p.Hash; s.m.state.Has(feature.SupersedeByAge) {
+	v.Hash = p.Hash
+	if !s.m.state.Replays(legacy.NoAges) {
 		v.Age, v.TTLMs = p.Age, p.ttlMs
 	}
 	if v.HasValue() && s.m.isDelayed(p.dueMs) {
@@ -154,7 +155,7 @@ func (m *Machine) linkPeers(g *state.Group, r *state.Repo, peers []*record.Value
 func (s *supersession) supersede(old, successor *record.Valued) error {
 	m, g, r, l := s.m, s.g, s.r, s.l
 	leased := m.state.IsInFlight(l, old.Priority, old.Seq)
-	if deferred, err := s.defers(old); deferred || err != nil || leased && !g.Cfg.StopSuperseded || !m.mayBeSuperseded(l, old) {
+	if deferred, err := s.defers(old); deferred || err != nil || leased && !g.Cfg.StopSuperseded || m.replayKeepsFailed(l, old) {
 		return err
 	}
 	if leased {
@@ -187,11 +188,6 @@ func (s *supersession) defers(old *record.Valued) (bool, error) {
 		return s.deferred, nil
 	}
 	return s.m.state.WillCompare(s.g, s.r, s.l, old.Priority, old.Seq)
-}
-
-// mayBeSuperseded is always true from feature.SupersedeFailed on. Below that level, a packet that blocks or has blocked its lane is never superseded.
-func (m *Machine) mayBeSuperseded(l *state.Lane, v *record.Valued) bool {
-	return m.state.Has(feature.SupersedeFailed) || l.BlockedSeq != v.Seq && !l.IsRedrivenInPlace(v.Priority, v.Seq)
 }
 
 func (s *supersession) finish() (err error) {

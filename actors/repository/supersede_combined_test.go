@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -101,7 +102,7 @@ func TestNewerPushEndsABlock(t *testing.T) {
 }
 
 func TestUpgradeEndsTheBlockOfAnOutdatedPacket(t *testing.T) {
-	c := newClusterAt(t, feature.Superseding, blockingNewest)
+	c := newClusterAt(t, under(legacy.FailedStay), blockingNewest)
 	c.push("a")
 	c.fail(1, "r")
 	c.push("a")

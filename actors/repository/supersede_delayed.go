@@ -4,14 +4,14 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// From feature.SupersedeWhenDue on, a delayed packet supersedes others only once it is due. It can be superseded at any time, because it would
-// otherwise hold up its successor. So until it is due, it is not one of the newest packets with its value. It is listed twice instead:
-// by its value, where a successor finds it, and by the end of its delay.
+// A delayed packet supersedes others only once it is due. It can be superseded at any time, because it would otherwise hold up its
+// successor. So until it is due, it is not one of the newest packets with its value. It is listed twice instead: by its value, where a
+// successor finds it, and by the end of its delay.
 //
 // Each entry begins with the packets that have become due. If housekeeping compared them, a grant could be earlier, and deliver an
 // outdated packet. If grants did, a packet could neither end a block nor stop a lease.
@@ -21,7 +21,7 @@ import (
 const maxDelayedAtOnce = 1024
 
 func (m *Machine) isDelayed(dueMs int64) bool {
-	return dueMs > m.state.LogTimeMs && m.state.Has(feature.SupersedeWhenDue)
+	return dueMs > m.state.LogTimeMs && !m.state.Replays(legacy.SupersedesEarly)
 }
 
 // listDelayed marks a packet as not yet due. The caller stores v.
@@ -45,7 +45,7 @@ func (s *supersession) supersedeDelayed(v *record.Valued) error {
 	m, g, r := s.m, s.g, s.r
 	for priority := range Priority(Priorities) {
 		first := s.l.Cursors[priority] + 1
-		if r.Priorities[priority].Delayed == 0 || first >= v.Seq || !m.state.Has(feature.SupersedeWhenDue) {
+		if r.Priorities[priority].Delayed == 0 || first >= v.Seq {
 			continue
 		}
 		lower := state.CloneKey(m.state.Keys.Delayed(g.Cfg.ID, r.ID, v.Hash, priority, first))
@@ -65,7 +65,7 @@ func (s *supersession) supersedeDelayed(v *record.Valued) error {
 
 // compareDue compares the packets whose delay has ended. It reads nothing before the time of the next such packet.
 func (m *Machine) compareDue() error {
-	if !m.state.Has(feature.SupersedeWhenDue) || m.state.LogTimeMs < m.state.Keys.TimeFloors[record.TableDue] {
+	if m.state.LogTimeMs < m.state.Keys.TimeFloors[record.TableDue] {
 		return nil
 	}
 	list, err := m.listDue(record.TableDue, m.state.LogTimeMs, maxDelayedAtOnce)

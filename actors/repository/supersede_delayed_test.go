@@ -49,7 +49,7 @@ func TestDelayedPacketSupersedesOnlyOnceItIsDue(t *testing.T) {
 		},
 		"the setting is removed": {after: func(c *testCluster) { c.changeGroup(1, newestBy("")); c.now += 20 * hour }, now: []string{"1", "2"}},
 	} {
-		c := newClusterAt(t, feature.SupersedeWhenDue, newestBy("kind"))
+		c := newClusterAt(t, feature.Newest, newestBy("kind"))
 		if x.before != nil {
 			x.before(c)
 		}
@@ -65,7 +65,7 @@ func TestDelayedPacketSupersedesOnlyOnceItIsDue(t *testing.T) {
 }
 
 func TestDelayedPacketStopsALeaseOnceItIsDue(t *testing.T) {
-	c := newClusterAt(t, feature.SupersedeWhenDue, func(g *GroupConfig) { g.NewestBy, g.StopSuperseded = "kind", true })
+	c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.NewestBy, g.StopSuperseded = "kind", true })
 	c.push("a")
 	token := c.mustGrant(1, "r", 1).Token
 	c.pushLater(PriorityNormal, 5*second)
@@ -80,7 +80,7 @@ func TestManyDelayedPacketsAreSupersededTogether(t *testing.T) {
 		"by a new one":   func(c *testCluster) { c.push("a") },
 		"by an operator": func(c *testCluster) { c.pushLater(PriorityHigh, second); c.do(endWaitOf(1, "r")) },
 	} {
-		c := newClusterAt(t, feature.SupersedeWhenDue, newestBy("kind"))
+		c := newClusterAt(t, feature.Newest, newestBy("kind"))
 		for range 100 {
 			c.pushLater(PriorityNormal, minute)
 		}
@@ -93,16 +93,9 @@ func endWaitOf(g GroupID, repo string) func(*EntryBuilder) {
 	return func(e *EntryBuilder) { e.AddExpedite(&Expedite{Group: g, Repo: []byte(repo), Action: EndWait}) }
 }
 
-func TestDelayedPacketSupersedesAtOnceAtAnOlderLevel(t *testing.T) {
-	c := newClusterAt(t, feature.Queues, newestBy("kind"))
-	c.push("a")
-	c.pushLater(PriorityNormal, hour)
-	testkit.Equal(t, "successor", c.successorOf(1, 1), Seq(2))
-}
-
 // The comparison reads the priorities one after the other. Packet 2 becomes due after packet 1 was read, and before its own turn.
 func TestPacketThatBecomesDueDuringAComparisonSupersedes(t *testing.T) {
-	c := newClusterAt(t, feature.OwnComparePass, newestBy("kind"))
+	c := newClusterAt(t, feature.Newest, newestBy("kind"))
 	c.pushLater(PriorityHigh, 0)
 	c.pushLater(PriorityNormal, minute)
 	c.changeGroup(1, func(g *GroupConfig) { g.StopSuperseded = true })

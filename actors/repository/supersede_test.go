@@ -71,7 +71,7 @@ func TestPacketInFlightIsSupersededOnlyIfItFails(t *testing.T) {
 
 // A lease can grow once NewestBy is turned off, and a successor may still wait then.
 func TestSuccessorThatJoinsALeaseReportsWhatItSuperseded(t *testing.T) {
-	c := newClusterAt(t, feature.GrownSuccessors, newestBy("kind"))
+	c := newClusterAt(t, feature.Newest, newestBy("kind"))
 	c.push("a", "b", "b")
 	c.changeGroup(1, newestBy(""))
 	grow := Grant{Group: 1, Repo: []byte("r"), MaxPackets: 9, MaxBytes: 1 << 20, Grows: c.mustGrant(1, "r", 1).Token, After: 1}
@@ -113,15 +113,6 @@ func TestPacketWhoseSuccessorWasCancelledIsComparedAgain(t *testing.T) {
 	c.release(1, "r")
 	c.push("a")
 	testkit.Equal(t, "delivered", c.deliver(1), []string{"3 for 1 from 1"})
-}
-
-func TestBlockingPacketIsNotSuperseded(t *testing.T) {
-	c := newClusterAt(t, feature.SupersedeFailed-1, func(g *GroupConfig) { g.NewestBy, g.OrderPolicy = "repo", OrderBlock })
-	c.push("a")
-	c.fail(1, "r")
-	c.push("a", "a")
-	c.redriveAll(1)
-	testkit.Equal(t, "delivered", c.deliver(1), []string{"1", "3 for 1 from 2"})
 }
 
 func debounced(g *GroupConfig) {

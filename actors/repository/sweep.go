@@ -3,9 +3,9 @@ package repository
 import (
 	"math"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // applySweep enforces retention. It ends at most limit packets and limit dead letters.
@@ -199,7 +199,7 @@ func (m *Machine) sweepPacket(r *state.Repo, priority Priority, x *record.Run, i
 	if forMs = max(forMs, m.heldExemptionMs(r, &h)); forMs != 0 || err != nil {
 		return ended, max(x.AcceptedMs, m.state.LogTimeMs-retentionMs+forMs), err
 	}
-	if m.state.Has(feature.RedrivenRetention) {
+	if !m.state.Replays(legacy.SweepTakesRedriven) {
 		if ended, err = m.sweepRedriven(r, priority, seq, limit); err != nil || ended == limit {
 			return ended, m.state.LogTimeMs, err
 		}
@@ -210,8 +210,8 @@ func (m *Machine) sweepPacket(r *state.Repo, priority Priority, x *record.Run, i
 	return ended + 1, 0, nil
 }
 
-// sweepInLanes expires a packet in every lane in which it waits. Below feature.RedrivenRetention it also expires the redriven
-// packets ahead of that packet.
+// sweepInLanes expires a packet in every lane in which it waits. With legacy.SweepTakesRedriven it also expires the redriven packets
+// ahead of that packet.
 func (m *Machine) sweepInLanes(r *state.Repo, priority Priority, h *record.Packet) error {
 	for _, g := range m.state.GroupsOf(r) {
 		l, waits, err := m.state.LoadLaneAndWaits(g, r, priority, h.Info.Seq)
@@ -286,7 +286,7 @@ func (m *Machine) sweepExemptionMs(r *state.Repo, priority Priority, seq Seq) (f
 		}
 		if len(list) > 0 && list[0].Seq < seq {
 			forMs = max(forMs, l.ExemptionMs(priority, list[0].Seq))
-			if m.state.Has(feature.RedrivenRetention) && !m.state.OverRetentionBytes() { // a redrive in place may have restarted its retention
+			if !m.state.Replays(legacy.SweepTakesRedriven) && !m.state.OverRetentionBytes() { // a redrive in place may have restarted its retention
 				forMs = max(forMs, list[0].DeadlineMs-m.state.LogTimeMs)
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -46,21 +45,19 @@ func TestSweepLimits(t *testing.T) {
 }
 
 func TestSweepEndsRedrivenPacketsFirst(t *testing.T) {
-	for level, dead := range map[uint64][]uint64{feature.RedrivenRetention - 1: {4}, feature.RedrivenRetention: {2, 4}} {
-		c := newCluster(t)
-		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
-		c.publish("a", 3)
-		for range 3 {
-			c.fail(1, "a")
-		}
-		c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
-		c.publish("a", 1)
-		c.now += 8 * day
-		for _, want := range dead {
-			c.do(sweepOf(2))
-			waiting, got := c.depth(1)
-			testkit.Equal(t, fmt.Sprint("dead and waiting at level ", level), []uint64{got, waiting[PriorityNormal]}, []uint64{want, 4 - want})
-		}
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 3)
+	for range 3 {
+		c.fail(1, "a")
+	}
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	c.publish("a", 1)
+	c.now += 8 * day
+	for _, want := range []uint64{2, 4} {
+		c.do(sweepOf(2))
+		waiting, got := c.depth(1)
+		testkit.Equal(t, "dead and waiting", []uint64{got, waiting[PriorityNormal]}, []uint64{want, 4 - want})
 	}
 }
 
@@ -114,36 +111,32 @@ func TestSweepByBytesEndsPacketsRedrivenInPlace(t *testing.T) {
 
 // The sweep must not end a leased redriven packet to reach the old packet behind it.
 func TestSweepWaitsForALeasedRedrivenPacket(t *testing.T) {
-	for _, level := range []uint64{feature.RedrivenRetention - 1, feature.RedrivenRetention} {
-		c := newCluster(t)
-		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
-		c.publish("a", 1)
-		c.fail(1, "a")
-		c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
-		c.publish("a", 1)
-		x := c.mustGrant(1, "a", 1)
-		c.now += 8 * day
-		c.runMaintenance()
-		testkit.Equal(t, "dead letters during the lease", c.first().DeadLetterTotal(), 0)
-		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
-		c.now += second
-		c.runMaintenance()
-		testkit.Equal(t, "dead letters after the lease", c.first().DeadLetterTotal(), 2)
-	}
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	c.fail(1, "a")
+	c.endDead(DeadRedrive, DeadFilter{Group: 1}, 9)
+	c.publish("a", 1)
+	x := c.mustGrant(1, "a", 1)
+	c.now += 8 * day
+	c.runMaintenance()
+	testkit.Equal(t, "dead letters during the lease", c.first().DeadLetterTotal(), 0)
+	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: SettleRelease})
+	c.now += second
+	c.runMaintenance()
+	testkit.Equal(t, "dead letters after the lease", c.first().DeadLetterTotal(), 2)
 }
 
 // After the retention was shortened, a redriven packet still has its old deadline.
-func TestDeadlineOfARedrivenPacketStopsTheSweepFromTheLevelOn(t *testing.T) {
-	for level, want := range map[uint64][]Seq{feature.RedrivenRetention - 1: {2, 3}, feature.RedrivenRetention: nil} {
-		c := newCluster(t)
-		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
-		c.publish("a", 1)
-		c.fail(1, "a")
-		c.redriveAll(1)
-		c.publish("a", 1)
-		c.now += day
-		c.do(together(settings(func(c *Config) { c.Version, c.FeatureLevel, c.RetentionMs = 2, level, day }), sweepOf(9)))
-		testkit.Equal(t, "dead letters", c.deadSeqs(1), want)
-		replay(t, c)
-	}
+func TestDeadlineOfARedrivenPacketStopsTheSweep(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(nil, nil))
+	c.publish("a", 1)
+	c.fail(1, "a")
+	c.redriveAll(1)
+	c.publish("a", 1)
+	c.now += day
+	c.do(together(settings(func(c *Config) { c.Version, c.RetentionMs = 2, day }), sweepOf(9)))
+	testkit.Equal(t, "dead letters", c.deadSeqs(1), nil)
+	replay(t, c)
 }

@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// A tenant's hold and pause are stored in its tally, in every partition. A settlement starts or ends a hold in its own partition, and
-// the leader then copies the hold to the others. All of this requires feature.TenantHolds.
+// A tenant's hold and pause are stored in its tally, in every partition. A settlement starts or ends a hold in its own partition, and the
+// leader then copies the hold to the others.
 
 // TenantAction says what a TenantChange does.
 type TenantAction uint8
@@ -32,7 +32,7 @@ type TenantChange struct {
 	Hold   TenantHold // for CopyHold
 }
 
-// AddTenantChange adds a command that requires feature.TenantHolds.
+// AddTenantChange adds a command that holds, pauses, resumes or resets a tenant.
 func (e *EntryBuilder) AddTenantChange(x *TenantChange) {
 	e.add(cmdChangeTenant, record.AppendBytes(record.AppendUvarints(nil, uint64(x.Group), uint64(x.Action), uint64(x.Hold.AtMs), uint64(x.Hold.UntilMs)), x.Tenant))
 }
@@ -69,7 +69,7 @@ func (m *Machine) applyTenantChange(body []byte) error {
 }
 
 func (m *Machine) hasTenantHolds(g *state.Group) bool {
-	return g.Cfg.FairBy != "" && m.state.Has(feature.TenantHolds)
+	return g.Cfg.FairBy != "" && !m.state.Replays(legacy.NoTenantHolds)
 }
 
 // nextHold returns a copy that replaces the last one, even if that came from a partition whose log time is ahead.
@@ -103,27 +103,4 @@ func (m *Machine) updateTenantHold(g *state.Group, r *state.Repo, l *state.Lane,
 	m.storeTally(&t)
 	m.heldTenant = &TenantChange{Group: g.Cfg.ID, Tenant: tenant, Action: CopyHold, Hold: t.Hold}
 	return nil
-}
-
-// AddPurgeLane adds a command that applies a purge to one lane, for about `limit` packets. It requires feature.TenantHolds.
-// Workers can lease the lane between two such commands, so use AddMark from feature.TenantPurgeMarks on.
-func (e *EntryBuilder) AddPurgeLane(x *Mark, repo string, limit uint32) {
-	e.add(cmdPurgeLane, record.AppendBytes(record.AppendUvarints(nil, uint64(x.Group), uint64(limit), x.Index, uint64(x.AtMs)), repo))
-}
-
-func (m *Machine) applyPurgeLane(body []byte) (err error) {
-	d := decode.New(body)
-	x := laneMover{m: m, g: m.state.Group(GroupID(d.Uvarint())), left: readLimit(&d), mark: Mark{Kind: MarkPurge, Index: d.Uvarint(), AtMs: int64(d.Uvarint())}}
-	name := d.Bytes()
-	if d.Err() != nil {
-		return fmt.Errorf("decode purge of a lane: %w", d.Err())
-	}
-	if x.g == nil || !m.state.Has(feature.TenantHolds) || x.g.IsWalking() || !x.g.TakesRepo(string(name)) {
-		return nil
-	}
-	x.r, x.l, err = m.state.LoadRepoLane(x.g, name)
-	for ; x.priority < Priorities && err == nil; x.priority++ {
-		_, err = x.moveForward()
-	}
-	return err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// tenantPurgeRecords returns the golden records of a tenant's purge at feature.TenantPurgeMarks.
+// tenantPurgeRecords returns the golden records of a tenant's purge.
 func tenantPurgeRecords() []goldenRecord {
 	x := Mark{Group: 3, Request: 9, Kind: MarkPurge, AtMs: 1_700_000_000_123, Index: 77, Scope: TenantScope{Tenant: "acme"}}
 	command := entry(1, markOf(x))
@@ -126,13 +126,11 @@ func TestSplitInTheMiddleOfATenantsPurge(t *testing.T) {
 	}
 }
 
-func TestTenantsMarkNeedsTenantsAndItsLevel(t *testing.T) {
-	for level, by := range map[uint64]string{feature.TenantHolds: "owner", feature.TenantPurgeMarks: ""} {
-		c := newClusterAt(t, level, fairBy(by))
-		c.publishRun("acme/r", 1)
-		c.markAndWalk(c.countTenant("acme"))
-		testkit.Equal(t, "delivered", c.take(1, "acme/r"), []Seq{1})
-	}
+func TestTenantsMarkNeedsTenants(t *testing.T) {
+	c := newClusterAt(t, feature.Newest, fairBy(""))
+	c.publishRun("acme/r", 1)
+	c.markAndWalk(c.countTenant("acme"))
+	testkit.Equal(t, "delivered", c.take(1, "acme/r"), []Seq{1})
 }
 
 func TestTenantsPurgesInMixedEntries(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
@@ -41,7 +42,7 @@ func (m *Machine) nextDue(atMs int64) record.Due {
 // record of its id, or zero.
 func (b *repoPublish) setTimer(p *commandPacket, known *record.ID) (PublishResult, error) {
 	m, r := b.m, b.r
-	if !m.state.Has(feature.Timers) {
+	if m.state.Replays(legacy.NoState) {
 		return PublishResult{Code: Void}, nil
 	}
 	atMs := max(p.timer.AtMs, m.state.LogTimeMs)
@@ -171,7 +172,7 @@ func (m *Machine) countTimers(ns *state.Namespace, repo string, change record.Se
 	return err
 }
 
-// AddFire adds a command that publishes a timer of View.DueTimers, if it is still pending and due. It requires feature.Timers.
+// AddFire adds a command that publishes a timer of View.DueTimers, if it is still pending and due.
 func (e *EntryBuilder) AddFire(t *PendingTimer) {
 	e.beginCommand(cmdFire)
 	e.b = record.AppendBytes(t.Due.Append(e.b), t.Name)

@@ -3,6 +3,7 @@ package repository
 import (
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
@@ -41,7 +42,7 @@ type TimerCancel struct {
 	Tag   uint64 // identifies the ChangeOutcome, whose code is OK or UnknownNamespace
 }
 
-// AddCancelTimer adds a command that cancels a timer. It requires feature.Timers.
+// AddCancelTimer adds a command that cancels a timer.
 func (e *EntryBuilder) AddCancelTimer(x *TimerCancel) {
 	e.beginCommand(cmdCancelTimer)
 	e.b = record.AppendUvarints(e.b, x.Tag, enum.Bit[uint64](x.Erase))
@@ -56,7 +57,7 @@ func (m *Machine) applyCancelTimer(body []byte) (err error) {
 		return fmt.Errorf("decode cancelled timer: %w", d.Err())
 	}
 	out := ChangeOutcome{Code: UnknownNamespace}
-	if ns := m.state.Namespace(namespace.Of(x.Repo)); ns != nil && m.state.Has(feature.Timers) {
+	if ns := m.state.Namespace(namespace.Of(x.Repo)); ns != nil && !m.state.Replays(legacy.NoState) {
 		out.Code = OK
 		out.Existed, err = m.cancelTimer(ns, x.Repo, x.Name, nil)
 	}

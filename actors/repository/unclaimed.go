@@ -4,9 +4,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A stored packet is unclaimed if it waits in no lane. Usually the cursors show that, and
@@ -115,7 +115,8 @@ func (m *Machine) removeAndRelease(g *state.Group, r *state.Repo, l *state.Lane,
 		l.Cursors[priority] = list[n].Info.Seq
 		m.deleteTaken(g, r, l, priority, list[n].Info.Seq)
 	}
-	if list = list[:n]; l.ByKind && m.state.Has(feature.TakenCleanup) {
+	list = list[:n]
+	if l.ByKind && !m.state.Replays(legacy.TakenRemain) {
 		list, err = m.onlyStored(r, priority, list)
 	}
 	if err != nil {
@@ -139,9 +140,9 @@ func (m *Machine) onlyStored(r *state.Repo, priority Priority, list []record.Pac
 	return stored, nil
 }
 
-// From feature.Managed on, a full backlog evicts its oldest unclaimed packets to make room for a new packet. A packet
-// is unclaimed if no group takes it, or if all its groups have settled it. A namespace without groups evicts
-// nothing, because all its packets wait for the first group. From feature.UntakenStays on, most untaken packets are exempt.
+// A full backlog evicts its oldest unclaimed packets to make room for a new packet. A packet is unclaimed if no group takes it, or if all
+// its groups have settled it. A namespace without groups evicts nothing, because all its packets wait for the first group. From
+// feature.UntakenStays on, most untaken packets are exempt.
 
 // freed sums up the chosen packets that are not deleted yet.
 func (b *repoPublish) freed() state.PacketTotals {
@@ -161,7 +162,7 @@ func (b *repoPublish) isFull(length int) bool {
 // makeRoom reports whether a packet fits into the full backlog after evictions.
 func (b *repoPublish) makeRoom(length int) (fits bool, err error) {
 	m := b.m
-	if !m.state.Has(feature.Managed) || len(b.ns.Groups) == 0 {
+	if m.state.Replays(legacy.NoEviction) || len(b.ns.Groups) == 0 {
 		return false, nil
 	}
 	pending := slices.ContainsFunc(m.newRuns[:], func(x record.Run) bool { return len(x.Packets) > 0 })

@@ -6,22 +6,22 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
 
-// Each unordered packet has its own repository (wire.UnorderedRepo). Normal repositories keep their records
-// for ever, so that no sequence is used twice. An unordered repository is deleted once no record refers to
-// its sequences. This file has the expiry checks that decide it. From feature.Finished on, most repositories need no
-// check: see finished.go. Below that level, the first packet adds a check with the packet's id to the expiry index.
+// Each unordered packet has its own repository (wire.UnorderedRepo). Normal repositories keep their records for ever, so that no sequence
+// is used twice. An unordered repository is deleted once no record refers to its sequences. This file has the expiry checks that decide
+// it. Most repositories need no check: see finished.go.
 
 // beginUnordered prepares the repository of an unordered packet. A deleted repository may have had the same name, and workers identify a
-// packet by name and sequence. So from feature.ForgottenSeqs on, the sequences start above those of all deleted repositories.
+// packet by name and sequence. So the sequences start above those of all deleted repositories.
 func (m *Machine) beginUnordered(r *state.Repo, packetID []byte) {
-	if r.Unchecked = m.state.Has(feature.Finished); !r.Unchecked {
+	r.Unchecked = !m.state.Replays(legacy.NoFinishing)
+	if !r.Unchecked {
 		m.storeFirstCheck(r, packetID)
 	}
 	r.LastSeq = Seq(m.state.ForgottenSeq)
@@ -31,12 +31,8 @@ func (m *Machine) storeFirstCheck(r *state.Repo, packetID []byte) {
 	m.eff.set(m.state.Keys.Expiry(m.state.LogTimeMs+m.state.DedupWindowMs(r.ID), 0, r.ID, 0), packetID)
 }
 
-// Below feature.ForgottenSeqs, the sequences of deleted unordered repositories were not recorded. unrecordedSeqs is assumed to exceed them
-// all. Such a repository uses one sequence for its packet, and one for each redrive and each packet that a settlement publishes.
-const unrecordedSeqs = 1_000_000
-
 func (m *Machine) raiseForgottenSeq(seq Seq) {
-	if m.state.Has(feature.ForgottenSeqs) && uint64(seq) > m.state.ForgottenSeq {
+	if uint64(seq) > m.state.ForgottenSeq && !m.state.Replays(legacy.ReusedSeqs) {
 		m.state.ForgottenSeq = uint64(seq)
 		m.eff.set(m.state.Keys.Meta(record.MetaForgottenSeq), record.AppendU64(m.vbuf[:0], m.state.ForgottenSeq))
 	}
@@ -173,7 +169,7 @@ func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID [
 		return max(untilMs, r.ResultsUntilMs), err
 	}
 	for b := range m.state.BucketsOf(ns) {
-		if len(packetID) == 0 && m.state.Has(feature.Finished) { // scheduleCheck does not know the id
+		if len(packetID) == 0 && !m.state.Replays(legacy.NoFinishing) { // scheduleCheck does not know the id
 			scan(state.CloneKey(m.state.Keys.ID(b.ID, r.ID, nil)), func(v []byte) (int64, bool) {
 				var id record.ID
 				ok := id.Decode(v) == nil

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -55,7 +55,7 @@ func TestUnorderedPacketLeavesNoRecord(t *testing.T) {
 		}},
 	} {
 		for i := range 4 {
-			id, level := []namespace.ID{namespace.Default, 7}[i%2], []uint64{feature.Unordered, feature.Finished}[i/2]
+			id, level := []namespace.ID{namespace.Default, 7}[i%2], []uint64{under(legacy.ReusedSeqs), previousLevel}[i/2]
 			t.Run(name, func(t *testing.T) {
 				c, repo := newCostlyCluster(t), id.Qualify(wire.UnorderedRepo("r", "id"))
 				c.do(together(
@@ -88,7 +88,7 @@ func TestUnorderedPacketLeavesNoRecord(t *testing.T) {
 }
 
 func TestUnorderedPacketReturnsInTheEntryThatForgetsIt(t *testing.T) {
-	c, repo := newClusterAt(t, feature.ForgottenSeqs-1, nil), wire.UnorderedRepo("r", "id")
+	c, repo := newClusterAt(t, under(legacy.ReusedSeqs), nil), wire.UnorderedRepo("r", "id")
 	c.do(publishOf(repo, withID("id")))
 	c.take(1, repo)
 	c.now += hour
@@ -97,7 +97,7 @@ func TestUnorderedPacketReturnsInTheEntryThatForgetsIt(t *testing.T) {
 }
 
 func TestPostponedDeadlineSparesTheNextUnorderedPacket(t *testing.T) {
-	c, repo := newClusterAt(t, feature.ForgottenSeqs-1, nil), wire.UnorderedRepo("r", "id")
+	c, repo := newClusterAt(t, under(legacy.ReusedSeqs), nil), wire.UnorderedRepo("r", "id")
 	c.do(publishOf(repo, expiringPacket()))
 	c.mustGrant(1, repo, 1)
 	c.now += hour
@@ -111,7 +111,7 @@ func TestPostponedDeadlineSparesTheNextUnorderedPacket(t *testing.T) {
 }
 
 func TestDeletedNamespaceLeavesNoExpiry(t *testing.T) {
-	c := newClusterAt(t, feature.ForgottenSeqs-1)
+	c := newClusterAt(t, under(legacy.ReusedSeqs))
 	c.do(together(setNamespaceOf(7, 1, Limits{}), setGroupIn(7, 1, nil), publishOf(wire.UnorderedRepo("r", "id"), withID("id"))))
 	for _, id := range []string{"a", "b", "c"} {
 		repo := namespace.ID(7).Qualify(wire.UnorderedRepo("r", id))

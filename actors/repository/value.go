@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
@@ -69,7 +69,7 @@ type StateChange struct {
 }
 
 // AddSetState adds a command that replaces a state, and revokes the repository's lease in that group. Apply treats a group that is not
-// stateful as unknown. It requires feature.State.
+// stateful as unknown.
 func (e *EntryBuilder) AddSetState(x *StateChange) {
 	e.beginCommand(cmdSetState)
 	e.b = record.AppendUvarints(e.b, uint64(x.Group), x.Tag, enum.Bit[uint64](x.Erase))
@@ -100,7 +100,7 @@ func (m *Machine) finishChange(out ChangeOutcome, tag uint64, erase bool) {
 
 func (m *Machine) changeState(x *StateChange) (ChangeOutcome, error) {
 	g, repo := m.state.Group(x.Group), string(x.Repo)
-	if g == nil || !g.Cfg.Stateful || namespace.Of(repo) != g.Namespace.Cfg.ID || !g.TakesRepo(repo) || !m.state.Has(feature.State) {
+	if g == nil || !g.Cfg.Stateful || namespace.Of(repo) != g.Namespace.Cfg.ID || !g.TakesRepo(repo) || m.state.Replays(legacy.NoState) {
 		return ChangeOutcome{Code: UnknownGroup}, nil
 	}
 	var old record.Value
@@ -218,7 +218,7 @@ type Checkpoint struct {
 	Tag   uint64 // identifies the ChangeOutcome, whose code is OK, or Stale if the lease does not cover the packet
 }
 
-// AddCheckpoint adds a command that replaces a packet's checkpoint. It requires feature.Checkpoints.
+// AddCheckpoint adds a command that replaces a packet's checkpoint.
 func (e *EntryBuilder) AddCheckpoint(x *Checkpoint) {
 	e.beginCommand(cmdCheckpoint)
 	e.b = record.AppendUvarints(e.b, uint64(x.Group), uint64(x.Token), uint64(x.Seq), x.Tag)
@@ -240,7 +240,7 @@ func (m *Machine) applyCheckpoint(body []byte) error {
 func (m *Machine) saveCheckpoint(x *Checkpoint) (Code, error) {
 	g := m.state.Group(x.Group)
 	r, l, err := m.loadLeasedLane(g, x.Repo, x.Token)
-	if l == nil || !l.LeaseCovers(l.LeasePriority, x.Seq) || !m.state.Has(feature.Checkpoints) {
+	if l == nil || !l.LeaseCovers(l.LeasePriority, x.Seq) {
 		return Stale, err
 	}
 	if p, err := m.state.NextWaiting(g, r, l, l.LeasePriority, x.Seq-1); err != nil || p.Info.Seq != x.Seq {

@@ -5,24 +5,24 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
 
-// From feature.Managed on, an id is known for as long as its packet waits. The id stays in its dedup bucket until the bucket expires. If the
-// packet still waits then, housekeeping moves the id to the table of waiting ids (id_carry.go), and deletes it after the packet is
-// finished. Every lookup checks the packet itself, so the answer does not depend on the progress of housekeeping.
+// An id is known for as long as its packet waits. The id stays in its dedup bucket until the bucket expires. If the packet still waits
+// then, housekeeping moves the id to the table of waiting ids (id_carry.go), and deletes it after the packet is finished. Every lookup
+// checks the packet itself, so the answer does not depend on the progress of housekeeping.
 //
 // Two designs were rejected. Writing each id to that table at once would need one deletion for every packet. Copying ids from bucket to
 // bucket would rewrite a stuck backlog's ids in every window.
 //
-// From feature.InstantMarks on, a webhook's id is stored directly in the table of waiting ids, and its dedup window starts only after the time
-// WebhookIDMs. The id is not stored in a bucket, because all other ids in the bucket would then be kept just as long.
+// A webhook's id is stored directly in the table of waiting ids, and its dedup window starts only after the time WebhookIDMs. The id is
+// not stored in a bucket, because all other ids in the bucket would then be kept just as long.
 //
-// From feature.Queues on, none of this applies to a packet with id_window. Its id ends at a fixed time, in a timed bucket (dedup_shared.go).
+// None of this applies to a packet with id_window. Its id ends at a fixed time, in a timed bucket (dedup_shared.go).
 
 // WebhookIDMs is the minimum time for which a webhook's id is remembered, because webhook senders retry for up to three days.
 const WebhookIDMs = 4 * day
@@ -31,10 +31,10 @@ const WebhookIDMs = 4 * day
 // previous record, or zero.
 func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, seq Seq, known *record.ID) error {
 	x, from := record.ID{Seq: seq, AtMs: m.state.LogTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
-	if m.state.Has(feature.IDReuse) {
+	if !m.state.Replays(legacy.NoIDReuse) {
 		x.Origin, x.ByContent = wire.ParsePlace(string(from.Origin)), from.IDByContent
 	}
-	if windowMs := from.IDWindowMs; windowMs != 0 && m.state.Has(feature.Queues) {
+	if windowMs := from.IDWindowMs; windowMs != 0 && !m.state.Replays(legacy.NoIDWindows) {
 		if !x.Origin.IsZero() { // a mirror resends its copies after an outage, which may be longer than the sender's window
 			windowMs = max(windowMs, m.state.DedupWindowMs(r.ID))
 		}
@@ -47,7 +47,7 @@ func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, seq Seq, kno
 	case *known != record.ID{}:
 		m.rememberCopy(r, p.id, known)
 		m.replaceID(r.ID, p.id, x, known.AtMs)
-	case from.Webhook && x.UntilMs == 0 && seq != 0 && m.state.Has(feature.InstantMarks):
+	case from.Webhook && x.UntilMs == 0 && seq != 0 && !m.state.Replays(legacy.ShortIDs):
 		x.AtMs += WebhookIDMs
 		return m.storeWaitingID(r, p.id, x)
 	default:

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A seek or purge is stored as a "mark". That takes one write, for any number of repositories. Walk commands then
@@ -145,7 +145,10 @@ func (x *laneMover) moveForward() (done bool, err error) {
 // of the seek or purge must not be skipped, so it moves to the end of the lane.
 func (x *laneMover) skip(list []record.Packet) {
 	m, g, r, l := x.m, x.g, x.r, x.l
-	for i := 0; i < len(list) && m.state.Has(feature.InstantMarks); i++ {
+	if m.state.Replays(legacy.LateMarks) {
+		return
+	}
+	for i := range list {
 		p := &list[i]
 		if m.state.Skips(&x.mark, l, x.priority, p) {
 			m.storeSkipped(g, r, p, state.SkipCauseOf(x.mark.Kind))
@@ -180,7 +183,7 @@ func (x *laneMover) moveBack() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if m.state.Has(feature.LateDoneGuards) {
+	if !m.state.Replays(legacy.UnguardedLateDone) {
 		x.forgetLeases(floor)
 	}
 	if l.ByKind {
@@ -234,12 +237,7 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 	}
 	x.noteRebuild()
 	l.Cursors[x.priority], l.Heads[x.priority], l.Dirty = cursor, record.HeadAttempts{}, true
-	if !m.state.Has(feature.LateDoneGuards) { // from that level on, moveBack does this also for a lane in which no packet waits again
-		x.forgetLeases(0)
-	}
-	if !m.state.Has(feature.InstantMarks) {
-		l.InPlace[x.priority] = record.InPlaceRedrive{}
-	}
+	x.replayRewind()
 	m.dropRunCache(x.r, l, x.priority)
 	m.touchLane(x.g, x.r, l)
 	seqs := make([]Seq, len(packets))
@@ -298,7 +296,8 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	for i := range list {
 		m.take(x.g, r, l, priority, &list[i])
 	}
-	if x.g.Walk.Compared = 0; more && m.state.Has(feature.SeekDownwards) {
+	x.g.Walk.Compared = 0
+	if more && !m.state.Replays(legacy.SeekUpwards) {
 		x.g.Walk.Compared = min(low, top)
 	}
 	return !more, err
@@ -319,7 +318,7 @@ func (x *laneMover) selectMissing(list []record.Packet, span *state.KindSpan) (m
 	return missing, nil
 }
 
-// AddWalk adds the next step of a background pass over a group's lanes, such as a seek or a purge. It requires feature.Managed.
+// AddWalk adds the next step of a background pass over a group's lanes, such as a seek or a purge.
 func (e *EntryBuilder) AddWalk(s *WalkStep) {
 	kinds := s.Kinds
 	if s.NeedsPayloads() {

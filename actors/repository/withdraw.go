@@ -3,11 +3,11 @@ package repository
 import (
 	"fmt"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -23,14 +23,14 @@ type Withdraw struct {
 	ContentCRC uint32
 	// IDHasWindow is true if the packet has id_window. Its id is then not renewed.
 	IDHasWindow bool
-	// Origin is set for a mirror's copy: see [OriginOf]. It is ignored below feature.MirrorCopies.
+	// Origin is set for a mirror's copy: see [OriginOf].
 	Origin wire.Place
 	// Ref locates the payload, if the proposer knows it. Without it, Apply searches only the first
 	// 1,024 dead letters and redriven packets of each lane for a packet that has changed its sequence.
 	Ref Ref
 	// Kind is the packet's kind. Apply needs it to decide whether a pending seek would have queued the packet for a group.
 	Kind []byte
-	// Group, if not 0, restricts a cancel to this group. It requires feature.CancelInGroup.
+	// Group, if not 0, restricts a cancel to this group.
 	Group GroupID
 	// Tag identifies this command's outcome among those of the entry.
 	Tag uint64
@@ -55,11 +55,10 @@ type WithdrawOutcome struct {
 	Walking bool
 }
 
-// AddCancel adds a command that removes a waiting packet for all groups, or for w.Group. It requires feature.Managed.
+// AddCancel adds a command that removes a waiting packet for all groups, or for w.Group.
 func (e *EntryBuilder) AddCancel(w *Withdraw) { e.addWithdraw(cmdCancel, w, w.ContentCRC) }
 
-// AddErase adds a command that cancels a packet and removes every record with its content, whether
-// the packet waits or not. It requires feature.Managed.
+// AddErase adds a command that cancels a packet and removes every record with its content, whether the packet waits or not.
 func (e *EntryBuilder) AddErase(w *Withdraw) { e.addWithdraw(cmdErase, w, 0) }
 
 func (e *EntryBuilder) addWithdraw(kind byte, w *Withdraw, contentCRC uint32) {
@@ -92,22 +91,24 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 		only = GroupID(d.Uvarint())
 	}
 	w := Withdraw{Group: only, Repo: d.Bytes(), Seq: Seq(d.Uvarint()), Tag: d.Uvarint(), ContentCRC: uint32(d.Uvarint()), ID: d.Bytes()}
-	if w.Ref.Decode(&d); d.More() {
-		w.Kind, w.IDHasWindow = d.Bytes(), d.Tag(1) && m.state.Has(feature.Queues)
+	w.Ref.Decode(&d)
+	if d.More() {
+		w.Kind, w.IDHasWindow = d.Bytes(), d.Tag(1)
 	}
-	if m.state.Has(feature.MirrorCopies) && d.Tag(2) {
+	if d.Tag(2) {
 		w.Origin = record.ReadPlace(&d)
 	}
 	if d.Err() != nil {
 		return fmt.Errorf("decode cancel or erase: %w", d.Err())
 	}
+	m.replayWithdraw(&w)
 	r, err := m.state.LoadRepo(w.Repo)
 	if err != nil {
 		return err
 	}
 	out, revoked := WithdrawOutcome{Tag: w.Tag}, len(m.eff.Results.Revoked)
 	forgotten := kind == cmdErase && r.LastSeq == 0 && m.state.MayForget(w.Repo) && uint64(w.Seq) <= m.state.ForgottenSeq
-	if m.state.Has(feature.Managed) && m.state.Namespace(namespace.Of(r.ID)) != nil && w.Seq != 0 && (w.Seq <= r.LastSeq || forgotten) {
+	if m.state.Namespace(namespace.Of(r.ID)) != nil && w.Seq != 0 && (w.Seq <= r.LastSeq || forgotten) {
 		x := withdrawal{m: m, r: r, cmd: &w, erase: kind == cmdErase}
 		if kind == cmdCancelInGroup {
 			err = x.cancelInGroup(&out)
@@ -117,7 +118,8 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 			out.Groups, out.Leased = m.groupNames(x.record.Groups), m.groupNames(x.record.Leased)
 		}
 	}
-	if m.eff.Results.Withdrawn = append(m.eff.Results.Withdrawn, out); err != nil {
+	m.eff.Results.Withdrawn = append(m.eff.Results.Withdrawn, out)
+	if err != nil {
 		return err
 	}
 	return m.supersedeRevoked(r, m.eff.Results.Revoked[revoked:])
@@ -167,7 +169,7 @@ func (x *withdrawal) run() (err error) {
 	}
 	if x.record.ErasedAt == m.index {
 		x.record.Seq, x.record.AtMs = x.seq, max(x.record.AtMs, m.state.LogTimeMs, 1)
-		if m.state.Has(feature.InstantMarks) {
+		if !m.state.Replays(legacy.ShortIDs) {
 			if err := x.outlastID(); err != nil {
 				return err
 			}
@@ -258,7 +260,7 @@ func (x *withdrawal) removePublished() error {
 // noteIfSought records the packet as withdrawn from the group if a pending seek would queue it for the group again.
 func (x *withdrawal) noteIfSought(g *state.Group) error {
 	m, r := x.m, x.r
-	if x.published.AcceptedMs < g.HeldFromMs(r.ID) || g.ByKind() && (!m.state.Has(feature.InstantMarks) || !g.Cfg.Filter.TakesKind(string(x.cmd.Kind))) {
+	if x.published.AcceptedMs < g.HeldFromMs(r.ID) || g.ByKind() && (m.state.Replays(legacy.LateMarks) || !g.Cfg.Filter.TakesKind(string(x.cmd.Kind))) {
 		return nil
 	}
 	l, err := m.state.CachedLane(g, r)

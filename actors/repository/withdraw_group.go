@@ -1,9 +1,9 @@
 package repository
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -15,7 +15,7 @@ func (x *withdrawal) cancelInGroup(out *WithdrawOutcome) error {
 		return err
 	}
 	out.Seq, x.record = x.seq, record.Cancellation{}
-	if g == nil || !m.state.Has(feature.CancelInGroup) || g.Namespace.Cfg.ID != namespace.Of(r.ID) || !g.TakesRepo(r.ID) {
+	if g == nil || m.state.Replays(legacy.NoCancelInGroup) || g.Namespace.Cfg.ID != namespace.Of(r.ID) || !g.TakesRepo(r.ID) {
 		return nil
 	}
 	l, err := m.state.CachedLane(g, r)

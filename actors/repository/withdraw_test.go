@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// newCancelCluster returns a partition at feature.Managed with the given groups.
+// newCancelCluster returns a partition with the given groups.
 func newCancelCluster(t *testing.T, groups ...func(*GroupConfig)) *testCluster {
 	c := newCluster(t)
 	c.do(settings(nil, groups...))
@@ -81,15 +81,6 @@ func TestCancelIsRememberedForADedupWindow(t *testing.T) {
 	testkit.Equal(t, "resend after the window", c.publishOne("a", packetWithID("x")).Code, OK)
 	testkit.Equal(t, "records", c.records(record.TableCancelled, record.TableRecheck), []int{0, 0})
 	testkit.Equal(t, "never assigned", c.cancel("a", 3, ""), WithdrawOutcome{})
-}
-
-func TestCancelIsIgnoredBelowItsLevel(t *testing.T) {
-	c := newCluster(t)
-	c.do(settings(func(c *Config) { c.FeatureLevel = feature.WorkerRecords }, nil))
-	c.publishOne("a", packetWithID("x"))
-	testkit.Equal(t, "outcome", c.erase("a", 1, "x"), WithdrawOutcome{})
-	c.now += hour
-	testkit.Equal(t, "resend of a waiting packet", c.publishOne("a", packetWithID("x")).Code, OK)
 }
 
 func TestCancelByTheSequenceOfARedrive(t *testing.T) {
@@ -279,15 +270,13 @@ func (c *testCluster) returnSecond() Settle {
 	return Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Through: x.Packets[0].Seq}
 }
 
-func TestCancelOfAReturnedPacketByLevel(t *testing.T) {
-	for level, want := range map[uint64]Code{feature.MirrorCopies: Stale, feature.State: OK} {
-		c := newClusterAt(t, level, func(g *GroupConfig) { g.Filter.Kinds = []string{"push"} })
-		c.finishWalks()
-		c.do(publishOf("a", packetOfKind("1", "push"), packetOfKind("2", "push")))
-		first := c.returnSecond()
-		c.cancel("a", 2, "2")
-		testkit.Equal(t, fmt.Sprint("level ", level), c.settle(first), SettleOutcome{Code: want, Ended: true})
-	}
+func TestCancelOfAReturnedPacketKeepsTheLease(t *testing.T) {
+	c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.Filter.Kinds = []string{"push"} })
+	c.finishWalks()
+	c.do(publishOf("a", packetOfKind("1", "push"), packetOfKind("2", "push")))
+	first := c.returnSecond()
+	c.cancel("a", 2, "2")
+	testkit.Equal(t, "outcome", c.settle(first), SettleOutcome{Code: OK, Ended: true})
 }
 
 func TestLateDoneOfAReturnedPacketKeepsTheLease(t *testing.T) {

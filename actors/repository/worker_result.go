@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -25,9 +25,9 @@ type WorkerResult struct {
 	// resend with this id is a duplicate for as long as the result is kept.
 	ID         []byte
 	ContentCRC uint32
-	// IDHasWindow is true if the packet has id_window. The result then does not extend the id. It requires feature.Queues.
+	// IDHasWindow is true if the packet has id_window. The result then does not extend the id.
 	IDHasWindow bool
-	// Origin is set for a mirror's copy with an id: see [OriginOf]. It requires feature.MirrorCopies.
+	// Origin is set for a mirror's copy with an id: see [OriginOf].
 	Origin wire.Place
 	Data   []byte
 }
@@ -111,7 +111,7 @@ func (m *Machine) storeResult(g *state.Group, r *state.Repo, priority Priority, 
 	}
 	if len(x.ID) > 0 {
 		seq := q.Seq
-		if n := len(before); n > 0 && m.state.Has(feature.OriginalSeq) {
+		if n := len(before); n > 0 && !m.state.Replays(legacy.NoOriginalSeq) {
 			seq = before[n-1] // the original sequence, which all groups know
 		}
 		if !x.IDHasWindow {
@@ -146,10 +146,7 @@ func (m *Machine) seqsBeforeRedrive(g *state.Group, r *state.Repo, l *state.Lane
 func (m *Machine) extendID(repo string, id []byte, seq Seq, f Fingerprint, origin wire.Place, until int64) error {
 	windowMs := m.state.DedupWindowMs(repo)
 	at, extras := until-windowMs, record.IDExtras{Origin: origin}
-	// Below feature.ResultKeepsID the stored id is checked only if its dedup window may outlast the
-	// result. A result can then take the id from a newer packet, or shorten the time that another
-	// group's result gave it.
-	if m.state.Has(feature.ResultKeepsID) || at < m.state.LogTimeMs {
+	if !m.replayTakesID(at) {
 		known, found, err := m.state.FindID(repo, id, m.state.LogTimeMs)
 		switch {
 		case err != nil:
@@ -162,7 +159,8 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, f Fingerprint, origi
 			}
 		}
 	}
-	if b := m.writeID(repo, id, record.ID{Seq: seq, AtMs: at, CRC: f.Content, Kind: f.Kind, IDExtras: extras}); m.state.Has(feature.ResultKeepsID) {
+	b := m.writeID(repo, id, record.ID{Seq: seq, AtMs: at, CRC: f.Content, Kind: f.Kind, IDExtras: extras})
+	if !m.state.Replays(legacy.ResultsTakeIDs) {
 		m.keepBucketUntil(b, at+windowMs) // another result has set the later time
 	}
 	return nil

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -214,7 +214,7 @@ func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 func TestNewerPacketKeepsTheIDAsLongAsAnyResult(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.ResultTTLMs = minute; g.SetKindTTL("long", 6*hour) }))
-	c.setLevel(feature.Managed - 1) // from that level on, a waiting packet keeps its id
+	c.setLevel(under(legacy.NoWaitingIDs)) // at later levels, a waiting packet keeps its id
 	for range 2 {
 		c.publishOne("a", withID("x"))
 		c.now += hour
@@ -228,15 +228,4 @@ func TestNewerPacketKeepsTheIDAsLongAsAnyResult(t *testing.T) {
 	testkit.Equal(t, "before the end", c.publishOne("a", withID("x")).Seq, 2)
 	c.now++
 	testkit.Equal(t, "at the end", c.publishOne("a", withID("x")).Seq, 3)
-}
-
-// The bucket's end is stored, so this build and older builds must compute the same value.
-func TestBelowTheLevelOnlyAResultExtendsItsBucket(t *testing.T) {
-	c := newCluster(t)
-	c.do(settings(func(c *Config) { c.FeatureLevel = feature.ResultKeepsID - 1 }, func(g *GroupConfig) { g.ResultTTLMs = minute }))
-	c.publishOne("a", withID("x"))
-	c.fail(1, "a")
-	c.redriveAll(1)
-	c.finish(1, "x", "ok")
-	testkit.Equal(t, "end", c.first().state.Buckets[0].UntilMs, c.now+minute)
 }

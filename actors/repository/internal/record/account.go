@@ -24,7 +24,7 @@ func (a *Account) Follow(c *GroupConfig) {
 	a.Loan.Merge(Loan{Joins: c.Joins})
 }
 
-// WindowSet names the windows of an Account, other than the first two, that a group's settings use. It is zero below feature.Tenants.
+// WindowSet names the windows of an Account, other than the first two, that a group's settings use.
 type WindowSet struct {
 	Bits  uint32 // one for each Resource
 	Joins uint32 // MoreLimits.Joins, which identifies the shared limit
@@ -187,7 +187,7 @@ type Charge struct {
 	AtMs          int64
 	Packets, Cost uint64
 	HoldEpoch     uint64 // the hold's epoch if the lease is a trial after a group hold, otherwise 0
-	Tenant        string // the tenant whose Tally counts the lease, or ""; requires feature.Tenants
+	Tenant        string // the tenant whose Tally counts the lease, or ""
 	// Windows are those that were charged. A refund to a window that was added later would subtract from the charges of other leases.
 	Windows WindowSet
 }

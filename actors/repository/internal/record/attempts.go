@@ -22,9 +22,9 @@ type Failure struct {
 	// Silent is true if the lease expired without a settlement.
 	Silent bool
 	Error  string
-	// Worker is the worker that held the lease. It is empty below feature.WorkerRecords.
+	// Worker is the worker that held the lease. It is empty in the records of release 0.1.0.
 	Worker Worker
-	// Blame is always BlamePacket below feature.Blame.
+	// Blame is always BlamePacket in records from before release 0.5.0.
 	Blame Blame
 }
 

@@ -48,7 +48,7 @@ func (c *Config) Append(b []byte) []byte {
 // Decode reads what Append wrote. Fields that an older build did not write keep their defaults.
 func (c *Config) Decode(b []byte) error {
 	*c = DefaultConfig()
-	c.FeatureLevel = feature.WorkerRecords // the same in every build, unlike the default
+	c.FeatureLevel = 7 // the same in every build, unlike the default
 	d := decode.New(b)
 	for _, v := range c.fields() {
 		if !d.More() {

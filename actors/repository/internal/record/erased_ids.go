@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// IDHash identifies a packet's id in records that can outlive both the payload and the id, so that an erase
-// by id finds these records. It is 0 for a packet without an id, and below feature.EraseByID.
+// IDHash identifies a packet's id in records that can outlive both the payload and the id, so that an erase by id finds these records. It
+// is 0 for a packet without an id, and in records from before release 0.4.0.
 type IDHash uint64
 
 // HashID returns the hash of a packet's id.

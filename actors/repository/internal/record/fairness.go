@@ -10,9 +10,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Fairness holds the group settings that divide deliveries among tenants. They require feature.Tenants. The leader
-// decides whose turn it is, and no delivery guarantee depends on that. Apply only records the tenant that a packet's
-// metadata names, because the leader would otherwise have to read every waiting packet.
+// Fairness holds the group settings that divide deliveries among tenants. The leader decides whose turn it is, and no delivery guarantee
+// depends on that. Apply only records the tenant that a packet's metadata names, because the leader would otherwise have to read every
+// waiting packet.
 type Fairness struct {
 	FairBy        string         // "owner" or "meta:NAME"; empty: the group has no tenants
 	TenantWeights []TenantWeight // sorted, without duplicates

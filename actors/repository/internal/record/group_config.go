@@ -18,7 +18,7 @@ type GroupConfig struct {
 	ID            GroupID
 	Name          string // stored name: it includes the namespace
 	Version       uint64
-	MaxAttempts   uint64 // 0: no limit; requires feature.Queues
+	MaxAttempts   uint64 // 0: no limit
 	BackoffBaseMs uint64
 	BackoffMaxMs  uint64
 	BackoffFactor uint64 // in hundredths: 200 doubles

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
-// MoreLimits holds the limits of a group that require feature.Tenants. Copies of it share the values behind its pointers,
-// so those must not be modified.
+// MoreLimits holds a group's further windows, its shared limit and its tenants' limits. Copies of it share the values behind its
+// pointers, so those must not be modified.
 type MoreLimits struct {
 	// Further holds the group's rate limits and budgets beyond the first of each. It is nil if there are none.
 	Further *LimitSet

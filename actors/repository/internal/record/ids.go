@@ -48,7 +48,7 @@ type ID struct {
 	Seq  Seq
 	AtMs int64
 	CRC  uint32
-	Kind uint32 // as in Fingerprint; requires feature.KindInIDs
+	Kind uint32 // as in Fingerprint
 	IDExtras
 }
 
@@ -58,14 +58,14 @@ const idVersionWithKind = 2
 // Fingerprint returns the fingerprint of the packet that has the id.
 func (x *ID) Fingerprint() Fingerprint { return Fingerprint{x.CRC, x.Kind} }
 
-// IDExtras are optional fields of a stored packet id. They require feature.IDReuse, and are zero for most ids.
+// IDExtras are optional fields of a stored packet id. They are zero for most ids.
 type IDExtras struct {
 	Origin        wire.Place // the source cluster and sequence, if a mirror copied the packet
 	ByContent     bool
 	ResultUntilMs int64 // the earliest expiry time of the packet's results, or 0; set only if ByContent is true
-	UntilMs       int64 // the end of the packet's own id window, which nothing extends, or 0; requires feature.Queues
+	UntilMs       int64 // the end of the packet's own id window, which nothing extends, or 0
 
-	Group string // in the record of a wide FIFO queue: the repository's name after the queue's prefix; requires feature.QueueIDs
+	Group string // in the record of a wide FIFO queue: the repository's name after the queue's prefix
 }
 
 // ExpiryMs returns the end of the id's own window, or else of the given dedup window.

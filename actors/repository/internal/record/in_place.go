@@ -11,8 +11,8 @@ import (
 type InPlaceRedrive struct {
 	Seq  Seq // 0: none
 	AtMs int64
-	// Behind is the next packet of this priority that was also redriven under its old sequence, or nil. Only a backward seek, from
-	// feature.InstantMarks on, can cause several such packets. The value is immutable, because copies of the lane share it.
+	// Behind is the next packet of this priority that was also redriven under its old sequence, or nil. Only a backward seek can cause
+	// several such packets. The value is immutable, because copies of the lane share it.
 	Behind *InPlaceRedrive
 }
 

@@ -27,7 +27,7 @@ type Lane struct {
 	Taken           [Priorities]uint64 // counts of its records in the taken table
 	Done            SeqRanges          // the packets that its workers have finished, except those in TableDone; requires feature.KnownOutcomes
 
-	Worker   *Worker // the holder of the lease; nil if there is no lease, or it was granted below feature.WorkerRecords
+	Worker   *Worker // the holder of the lease; nil if there is no lease, or release 0.1.0 has granted it
 	LeasedMs int64   // log time of the grant, if Worker is set
 
 	PriorityTurn byte // the position in the cycle that decides which priority is served first

@@ -2,33 +2,33 @@ package record
 
 import "github.com/waystation/waystation/internal/decode"
 
-// LaneExtras are the fields of Lane that require level 11 or higher. They are zero for most lanes.
+// LaneExtras are the optional fields of Lane. They are zero for most lanes.
 type LaneExtras struct {
 	Gaps          [Priorities]uint32 // the number of the lane's records in TableGap
 	GapFloors     [Priorities]Seq    // a lower bound on the gaps' last sequences; scans start here to avoid tombstones
 	Valued        uint32             // the number of the lane's Valued records
 	OutputThrough Seq                // an upper bound on the original sequences of the packets that have live output
 	Charge        *Charge            // the open lease's charge to the group's limits, or nil
-	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from feature.BoundedDebounce on
-	Tenant        string             // the tenant that the last packet with the group's FairBy metadata named; requires feature.Tenants
-	EndedWait     EndedWait          // requires feature.Tenants
-	DoneAhead     *DoneAhead         // requires feature.Queues
-	HandedOut     [Priorities]Seq    // all waiting packets up to here have been leased, and no later packet is done; requires feature.Queues
-	ReturnedFrom  Seq                // the worker has given up the open lease's packets from here on, or 0; requires feature.Queues
+	LongestWait   [Priorities]Wait   // the successor that has waited longest
+	Tenant        string             // the tenant that the last packet with the group's FairBy metadata named
+	EndedWait     EndedWait
+	DoneAhead     *DoneAhead
+	HandedOut     [Priorities]Seq // all waiting packets up to here have been leased, and no later packet is done
+	ReturnedFrom  Seq             // the worker has given up the open lease's packets from here on, or 0
 
-	LeaseEndMs int64          // the log time at which the open lease ends; 0: a new leader restarts the lease. Requires feature.Queues
-	Expired    *ExpiredLeases // requires feature.Queues
-	Times      *PacketTimes   // requires feature.SeparateReturns
+	LeaseEndMs int64 // the log time at which the open lease ends; 0: a new leader restarts the lease
+	Expired    *ExpiredLeases
+	Times      *PacketTimes
 
-	LeaseOutlet uint32 // the pull or stream that may take the open lease back, or 0; requires feature.Outlets
-	RenewedMs   int64  // the log time at which a long lease was last granted, renewed or partly settled, or 0; requires feature.TimeLeft
-	LeaseLeftMs uint32 // a new leader gives the open lease this time instead of its length, unless it is 0; requires feature.TimeLeft
+	LeaseOutlet uint32 // the pull or stream that may take the open lease back, or 0
+	RenewedMs   int64  // the log time at which a long lease was last granted, renewed or partly settled, or 0
+	LeaseLeftMs uint32 // a new leader gives the open lease this time instead of its length, unless it is 0
 
-	Naming *TenantNaming // requires feature.TenantNaming
-	Missed Seq           // no packet up to here has ever been leased; 0 if the first lease was granted below feature.MissedSeqs
+	Naming *TenantNaming
+	Missed Seq // no packet up to here has ever been leased; 0 if the first lease was granted before release 0.6.0
 
-	Checkpoints *Checkpoints // requires feature.Checkpoints
-	DoneMs      int64        // the log time at which a packet was last done; only in a stateful group
+	Checkpoints *Checkpoints
+	DoneMs      int64 // the log time at which a packet was last done; only in a stateful group
 
 	UnblockedMs int64 // the log time at which a decision last restarted the waiting packets' retention, or 0; requires feature.NeededStays
 

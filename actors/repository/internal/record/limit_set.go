@@ -71,8 +71,8 @@ func (r Resource) Need(cost uint64) uint64 {
 // Amount is a quantity of each resource.
 type Amount [Resources]uint64
 
-// Below feature.Tenants an Amount had only its first four values, and a Loan had no Joins. These marks precede the longer
-// encodings. No counter reaches them.
+// Before release 0.4.0 an Amount had only its first four values, and a Loan had no Joins. These marks precede the longer encodings. No
+// counter reaches them.
 const longAmountMark, joinsMark = math.MaxUint64 - 1, math.MaxUint64 - 2
 
 // readMark consumes the next number if it equals the mark, and reports whether it did.

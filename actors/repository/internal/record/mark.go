@@ -16,9 +16,9 @@ type Mark struct {
 	AtMs int64
 	// Index is the applied index at a purge's count. Packets of later entries stay.
 	Index uint64
-	// Scope limits a purge to one tenant. A command sets only Scope.Tenant, which requires feature.TenantPurgeMarks.
+	// Scope limits a purge to one tenant. A command sets only Scope.Tenant.
 	Scope TenantScope
-	// ResetsState makes a seek delete the group's states and checkpoints. Only a command has it, and it requires feature.State.
+	// ResetsState makes a seek delete the group's states and checkpoints. Only a command has it.
 	ResetsState bool
 	// Rebuilds makes a seek drop the next packets, sends and timers of the packets that it queues again. It requires feature.Rebuilds.
 	Rebuilds bool
@@ -47,15 +47,14 @@ type Walk struct {
 	Priority Priority
 	Moving   bool // the walk is being applied; not stored
 
-	// These fields are set from feature.InstantMarks on.
 	SoughtMs       int64 // the time of the latest seek's last step, which restarts the group's time to live
 	SkippedUntilMs int64 // the time at which the group's last skip record expires
 
 	// Compared is the sequence that the pass has reached in reading the payloads of the current repository and priority. MarkCompare reads
-	// upwards. From feature.SeekDownwards on, a seek of a group that filters by kind reads downwards.
+	// upwards. A seek of a group that filters by kind reads downwards.
 	Compared Seq
 
-	// SoughtIndex is the entry of the latest seek, from feature.LateDoneGuards on. Leases with a token up to it cannot be settled late.
+	// SoughtIndex is the entry of the latest seek. Leases with a token up to it cannot be settled late.
 	SoughtIndex uint64
 }
 

@@ -50,8 +50,7 @@ func (ns *Namespace) appendBuckets(b []byte) []byte {
 	return b
 }
 
-// These tag the last parts of a namespace's record. They require feature.Queues, loweredSection requires feature.LoweredLimits, and
-// heldSection feature.State.
+// These tag the last parts of a namespace's record.
 const timedBucketsSection, idleNamesSection, loweredSection, heldSection = 1, 2, 3, 4
 
 // These follow them, and require feature.UntakenStays.
@@ -164,8 +163,8 @@ func (c *PacketCounts) Packets() (n uint64) {
 
 // DiskUsage holds the bytes that count towards Limits.DiskBytes besides the retained packets.
 type DiskUsage struct {
-	// Dead is the size of the dead letters and redriven packets, counted once for each group. The default namespace
-	// starts counting only when it has settings and the partition has reached feature.InstantMarks.
+	// Dead is the size of the dead letters and redriven packets, counted once for each group. In the default namespace it may omit
+	// those from before release 0.3.0.
 	Dead      uint64
 	Elsewhere uint64 // the bytes that the other partitions last reported as stored, excluding spare bytes
 	Spare     SpareBytes

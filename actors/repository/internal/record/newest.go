@@ -102,14 +102,14 @@ type Valued struct {
 	ValuedExtras
 }
 
-// ValuedExtras are optional facts that help to decide which of two packets with the same value is newer. They require feature.SupersedeByAge, and are zero for most packets.
+// ValuedExtras are optional facts that help to decide which of two packets with the same value is newer. They are zero for most packets.
 type ValuedExtras struct {
 	Age   wire.Place // the packet from which this packet inherits its age; zero if this packet was sent directly
 	TTLMs uint64
 	// PeerPriority and PeerSeq name an earlier packet with the same value, if it is unknown which of the two is newer.
 	PeerPriority Priority
 	PeerSeq      Seq
-	DueMs        int64 // the log time at which the packet's delay ends, or 0 once it is due; requires feature.SupersedeWhenDue
+	DueMs        int64 // the log time at which the packet's delay ends, or 0 once it is due
 }
 
 // HasValue reports whether the packet has the NewestBy field. Without it, the packet is neither superseded nor debounced.
@@ -176,7 +176,7 @@ type Metadata []byte
 // idPrefix precedes the hash of the packet's id. It cannot be mistaken for a metadata key, because keys are valid UTF-8.
 const idPrefix = "\x01\xff"
 
-// AppendMetadata encodes a packet's metadata. withID requires feature.SupersedeByAge.
+// AppendMetadata encodes a packet's metadata. If withID is set, the hash of the packet's id comes first.
 func AppendMetadata(b []byte, p *wire.Packet, withID bool) []byte {
 	if withID && len(p.ID) > 0 && p.MetadataPairs > 0 {
 		b = AppendUvarints(append(b, idPrefix...), uint64(HashID(p.ID)))

@@ -12,7 +12,7 @@ type Stats struct {
 	NextBucket   uint32
 	// SweptMs is the packet time at which the sweep resumes when the partition is too large. No older packet can be removed now.
 	SweptMs int64
-	// ExtraRetentionBytes is how much the partition may retain above Config.RetentionBytes. It requires feature.SplitRetention.
+	// ExtraRetentionBytes is how much the partition may retain above Config.RetentionBytes.
 	ExtraRetentionBytes uint64
 }
 

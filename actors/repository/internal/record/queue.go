@@ -5,7 +5,7 @@ import (
 	"github.com/waystation/waystation/internal/enum"
 )
 
-// Queue holds the settings that make a group behave like a queue of SQS. They need feature.Queues.
+// Queue holds the settings that make a group behave like a queue of SQS.
 type Queue struct {
 	OnExpiry OnExpiry
 	// LateDone accepts a packet as done even after its lease has ended.

@@ -13,7 +13,7 @@ type Quota struct {
 	Budget         uint64 // the maximum total cost per BudgetPeriodMs
 	BudgetPeriodMs uint64
 	MaxInFlight    uint64
-	Resumes        uint32 // the number of times that the group was resumed; counted from feature.ResumeEndsHold on
+	Resumes        uint32 // the number of times that the group was resumed
 }
 
 // quotaSection and resumesSection tag Quota in a group's settings. The numbers are stored on disk, so they must not change.
@@ -63,7 +63,7 @@ func (h *Hold) Trials() uint64 {
 }
 
 // LateTrials returns how many further trial packets are allowed because time has passed since the end of a hold. Without them, a trial
-// whose worker has died would stop all other packets until its lease expires. They require feature.LateTrials.
+// whose worker has died would stop all other packets until its lease expires.
 func LateTrials(untilMs, nowMs int64) uint64 { return uint64(max(nowMs-untilMs, 0) / (15 * Second)) }
 
 // Loan is the part of a group's cluster-wide limits that one partition has borrowed. Its counters only grow, and the lender and the

@@ -43,7 +43,7 @@ type Repo struct {
 // These replace Version1 in a repository's record, because no flag is free.
 const (
 	uncheckedVersion = 2
-	timedVersion     = 3 // requires feature.Queues
+	timedVersion     = 3
 )
 
 // Marks in a repository's record of timedVersion.

@@ -80,9 +80,9 @@ const (
 	MetaNewRetention = 'r'
 	MetaForgottenSeq = 'u'
 	MetaFinishedSeq  = 'w'
-	MetaUsesSends    = 'n' // requires feature.Sends
+	MetaUsesSends    = 'n'
 	MetaKeyEras      = 'p' // requires feature.KeyScopes
-	MetaSealed       = 'z' // requires feature.Splits
+	MetaSealed       = 'z'
 )
 
 // The kinds of record that refer to a payload.

@@ -23,7 +23,7 @@ func (h *TenantHold) Merge(other TenantHold) {
 	}
 }
 
-// Restraint is what stops a tenant apart from its limits. It requires feature.TenantHolds.
+// Restraint is what stops a tenant apart from its limits.
 type Restraint struct {
 	Hold   TenantHold
 	Paused bool // by an operator

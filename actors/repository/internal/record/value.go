@@ -4,7 +4,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// Handlers holds the settings about what a group's handlers may store and publish. They need feature.State.
+// Handlers holds the settings about what a group's handlers may store and publish.
 type Handlers struct {
 	Stateful   bool   // cannot change
 	StateTTLMs uint64 // 0: idle state is kept

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -16,13 +16,13 @@ import (
 type Comparison struct {
 	Index   uint64
 	By      string
-	HasAges bool // true if the values follow the rules of feature.SupersedeByAge
+	HasAges bool // false only with legacy.NoAges
 }
 
 // ComparisonOf identifies the group's current pass if that pass supersedes outdated packets. For a seek or a purge it returns zero.
 func (st *Partition) ComparisonOf(g *Group) Comparison {
 	if x := &g.Walk.Pending[0]; x.Kind == record.MarkCompare {
-		return Comparison{x.Index, g.Cfg.NewestBy, st.Has(feature.SupersedeByAge)}
+		return Comparison{x.Index, g.Cfg.NewestBy, !st.Replays(legacy.NoAges)}
 	}
 	return Comparison{}
 }
@@ -36,18 +36,18 @@ type FoundValue struct {
 
 // FindValue extracts a packet's value for the given NewestBy setting. ok is false if the packet has no value.
 func (st *Partition) FindValue(p *wire.Packet, by string) (v FoundValue, ok bool) {
-	return findValue(p, by, st.Has(feature.AnyCaseMetadata), st.Has(feature.Sends))
+	return findValue(p, by, !st.Replays(legacy.ExactCase), !st.Replays(legacy.NoState))
 }
 
-func findValue(p *wire.Packet, by string, levelCombined, levelSends bool) (v FoundValue, ok bool) {
-	if v.Hash, ok = (&record.Newest{NewestBy: by}).ValueOf(p, levelCombined); !ok {
+func findValue(p *wire.Packet, by string, anyCase, knowsSends bool) (v FoundValue, ok bool) {
+	if v.Hash, ok = (&record.Newest{NewestBy: by}).ValueOf(p, anyCase); !ok {
 		return v, false
 	}
 	from := wire.ProvenanceOf(p.Raw)
-	if levelSends && string(from.Root) == wire.NoRoot {
+	if knowsSends && string(from.Root) == wire.NoRoot {
 		return FoundValue{}, false
 	}
-	v.Metadata, v.Age = record.AppendMetadata(nil, p, levelCombined), wire.ParsePlace(from.InheritedAge())
+	v.Metadata, v.Age = record.AppendMetadata(nil, p, anyCase), wire.ParsePlace(from.InheritedAge())
 	return v, true
 }
 

@@ -1,8 +1,8 @@
 package state
 
 import (
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -10,9 +10,9 @@ import (
 // MayForget reports whether a repository with this name may be finished, or may have been forgotten.
 func (st *Partition) MayForget(id []byte) bool {
 	if wire.IsUnorderedRepo(id) {
-		return st.Has(feature.Unordered)
+		return !st.Replays(legacy.NoUnordered)
 	}
-	if !st.Has(feature.Queues) || st.FinishedSeq == 0 && st.ForgottenSeq == 0 {
+	if st.FinishedSeq == 0 && st.ForgottenSeq == 0 {
 		return false
 	}
 	ns := st.Namespace(namespace.Of(id))
@@ -22,7 +22,7 @@ func (st *Partition) MayForget(id []byte) bool {
 // findFinished loads a finished repository into the cache, with all its lanes. It returns nil if no bucket has
 // the repository. hash is the name's filter hash, which is the same in the buckets' filters.
 func (st *Partition) findFinished(id []byte, hash uint64) (*Repo, error) {
-	if !st.Has(feature.Finished) || !st.MayForget(id) {
+	if !st.MayForget(id) {
 		return nil, nil
 	}
 	for b := range st.BucketsOf(st.Namespace(namespace.Of(id))) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
@@ -47,7 +48,7 @@ func (st *Partition) MayReuse(r *Repo, known *record.ID, raw []byte, justAccepte
 // for the new packet's window, because a sender of SQS may use an id again after that time, and cannot learn of a duplicate.
 func (st *Partition) IsOutlived(repo string, known *record.ID, from *wire.Provenance, now int64) bool {
 	return from.IDWindowMs != 0 && len(from.Origin) == 0 && known.UntilMs == 0 && known.AtMs+from.IDWindowMs <= now &&
-		st.Has(feature.QueueIDs) && fifoqueue.Has(namespace.Plain(repo))
+		!st.Replays(legacy.NoQueueIDs) && fifoqueue.Has(namespace.Plain(repo))
 }
 
 // hasResult is false if any of a packet's results has expired, or if all were deleted, for example together with their groups.
@@ -116,7 +117,7 @@ func (st *Partition) isLatestWithValue(g *Group, r *Repo, seq record.Seq, raw []
 }
 
 // Several copies from a mirror may share an id, and the id's record has the origin of only the last one. A lower origin proves no resend,
-// because priorities and redrives change the order of the copies. So from feature.MirrorCopies on, each earlier copy has a record of its own.
+// because priorities and redrives change the order of the copies. So each earlier copy has a record of its own.
 
 // CopyID returns the id under which an earlier copy is recorded. No sender can use such an id, because it is not UTF-8.
 func CopyID(id []byte, origin wire.Place) []byte {
@@ -127,7 +128,7 @@ func CopyID(id []byte, origin wire.Place) []byte {
 // is that copy, known.Seq is set to its sequence. decided is false if the origins do not tell, because known is not from the copy's cluster.
 func (st *Partition) FindCopy(repo string, id []byte, origin wire.Place, known *record.ID, now int64) (stored, decided bool, err error) {
 	sameCluster := !known.Origin.IsZero() && known.Origin.Cluster == origin.Cluster
-	if !st.Has(feature.MirrorCopies) || origin.IsZero() || known.Origin == origin {
+	if st.Replays(legacy.OneCopyPerID) || origin.IsZero() || known.Origin == origin {
 		return sameCluster && !origin.Follows(known.Origin), sameCluster, nil
 	}
 	earlier, stored, err := st.FindID(repo, CopyID(id, origin), now)

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -39,7 +39,7 @@ func (st *Partition) FindID(repo string, id []byte, now int64) (newest record.ID
 	h := HashKeySuffix(key[record.IDHashOffset:])
 	for i := st.bucketCount(ns) - 1; i >= 0; i-- {
 		b := st.bucketAt(ns, i)
-		if b == nil || !st.Has(feature.Managed) && st.BucketExpired(b, st.LogTimeMs) || !b.MayContain(h) {
+		if b == nil || st.Replays(legacy.NoWaitingIDs) && st.BucketExpired(b, st.LogTimeMs) || !b.MayContain(h) {
 			continue
 		}
 		x, ok, err := st.readID(b, key)
@@ -142,14 +142,14 @@ func (st *Partition) AllBuckets() []*DedupBucket {
 
 // IsRemembered reports whether an id that is stored outside the buckets is still within its dedup window, so that it counts as known.
 func (st *Partition) IsRemembered(r *Repo, x record.ID, now int64) bool {
-	return st.Has(feature.InstantMarks) && x.AtMs+st.DedupWindowMs(r.ID) > now
+	return x.AtMs+st.DedupWindowMs(r.ID) > now && !st.Replays(legacy.ShortIDs)
 }
 
 // findWaitingID looks up an id that is not within its dedup window. expired is its newest record in
 // the buckets; the sequence is 0 if there is none. A new id costs nothing here unless some repository
 // has waiting ids.
 func (st *Partition) findWaitingID(repo string, id []byte, expired record.ID, now int64) (x record.ID, found bool, err error) {
-	if !st.Has(feature.Managed) || expired.Seq == 0 && st.Carry.Repos == 0 {
+	if st.Replays(legacy.NoWaitingIDs) || expired.Seq == 0 && st.Carry.Repos == 0 {
 		return x, false, nil
 	}
 	r, _, err := st.findRepo([]byte(repo))
@@ -228,7 +228,7 @@ func (w *WaitCheck) ListRedriven() error {
 			}
 			for i := range list {
 				p := list[i].Packet()
-				if waits, _ := w.State.AfterMarks(g, w.R, l, priority, &p, true); waits || !w.State.Has(feature.InstantMarks) {
+				if waits, _ := w.State.AfterMarks(g, w.R, l, priority, &p, true); waits || w.State.Replays(legacy.LateMarks) {
 					w.Redriven = append(w.Redriven, record.FirstSeq(p.RedriveOf, p.EarlierSeqs))
 				}
 			}
@@ -245,9 +245,9 @@ type DedupBucket struct {
 	Finished uint64 // the number of repositories finished into it since the Machine was loaded
 }
 
-// HashID returns the hash of a packet id for a new record, or 0 below feature.EraseByID.
+// HashID returns the hash of a packet id for a new record.
 func (st *Partition) HashID(id []byte) record.IDHash {
-	if !st.Has(feature.EraseByID) {
+	if st.Replays(legacy.NoIDHashes) {
 		return 0
 	}
 	return record.HashID(id)
@@ -263,5 +263,5 @@ func (st *Partition) KeysOfID(repo string, id []byte) [][]byte {
 }
 
 func (st *Partition) IsUnordered(r *Repo) bool {
-	return wire.IsUnorderedRepo(r.ID) && st.Has(feature.Unordered)
+	return wire.IsUnorderedRepo(r.ID) && !st.Replays(legacy.NoUnordered)
 }

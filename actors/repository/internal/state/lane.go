@@ -3,8 +3,8 @@ package state
 import (
 	"cmp"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Lane is a lane's stored record, plus fields that exist only in the cache.
@@ -28,10 +28,10 @@ func (l *Lane) LeaseCovers(priority record.Priority, seq record.Seq) bool {
 	return l.Token != 0 && l.LeasePriority == priority && seq > l.Cursors[priority] && seq <= l.LeaseLast
 }
 
-// IsReturned reports whether the worker has given up a packet of the open lease, and keeps only earlier ones. Such a packet
-// may leave the lane while the lease continues. Below feature.StableReturns the result is always false.
+// IsReturned reports whether the worker has given up a packet of the open lease, and keeps only earlier ones. Such a packet may leave the
+// lane while the lease continues.
 func (st *Partition) IsReturned(l *Lane, seq record.Seq) bool {
-	return l.ReturnedFrom != 0 && seq >= l.ReturnedFrom && st.Has(feature.StableReturns)
+	return l.ReturnedFrom != 0 && seq >= l.ReturnedFrom && !st.Replays(legacy.UnstableReturns)
 }
 
 // IsInFlight reports whether the lane's worker may be processing a waiting packet. To remove such a packet, revoke the lease first.

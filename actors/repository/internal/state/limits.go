@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -53,7 +53,7 @@ func (a *Allowance) Applies() bool { return a.Limit != record.Amount{} || a.Held
 
 // MayBeLimited reports whether a limit or a hold may apply to the group. It must be fast, because every grant calls it.
 func (st *Partition) MayBeLimited(g *Group) bool {
-	return (g.Cfg.HasLimits() || g.Account != nil) && st.Has(feature.ExactLimits)
+	return (g.Cfg.HasLimits() || g.Account != nil) && !st.Replays(legacy.NoLimits)
 }
 
 // noAccount stands for the account of a group that has none. It is never modified.
@@ -64,7 +64,8 @@ func (st *Partition) Allowance(g *Group, now int64) Allowance {
 	account := cmp.Or(g.Account, &noAccount)
 	hold, limits := account.Loan.Hold, g.Cfg.AllLimits()
 	a := Allowance{Pool: g.Cfg.Pool(), Share: account.Loan.Share(), Loan: account.Loan, Held: now < hold.UntilMs, OnePerLease: len(g.Cfg.TenantLimits) > 0}
-	if limits[record.ResourceTrials].Most = hold.Trials(); hold.Trials() > 0 && st.Has(feature.LateTrials) {
+	limits[record.ResourceTrials].Most = hold.Trials()
+	if hold.Trials() > 0 && !st.Replays(legacy.NoLateTrials) {
 		limits[record.ResourceTrials].Most += record.LateTrials(hold.UntilMs, now)
 	}
 	for i, limit := range limits {
@@ -115,9 +116,9 @@ func (g *Group) PoolMembers() []*Group {
 // TallyName returns the name of a tenant's tally. It has the namespace's prefix, by which a deleted namespace's expiry checks are found.
 func (g *Group) TallyName(tenant string) string { return g.Namespace.Cfg.ID.Qualify(tenant) }
 
-// DeliveredTenant returns the tenant that a worker is told. It is empty below feature.TenantHolds, because a worker that knows the tenant relies on holding it.
+// DeliveredTenant returns the tenant that a worker is told. It is empty in a group without tenants.
 func (st *Partition) DeliveredTenant(g *Group, r *Repo, l *Lane) string {
-	if !st.Has(feature.TenantHolds) || g.Cfg.FairBy == "" {
+	if g.Cfg.FairBy == "" {
 		return ""
 	}
 	return cmp.Or(g.Cfg.ShownTenant(r.ID, l.Tenant), wire.UnnamedTenant) // otherwise the worker would hold the whole group for this tenant's failure

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -19,7 +19,7 @@ import (
 // place, the time of the redrive counts as the arrival time.
 func (st *Partition) Skips(x *record.Mark, l *Lane, priority record.Priority, p *record.Packet) bool {
 	atMs, redriven := l.RedrivenInPlaceAt(priority, p.Info.Seq)
-	if !st.Has(feature.InstantMarks) || !redriven {
+	if st.Replays(legacy.LateMarks) || !redriven {
 		return x.Passes(p)
 	}
 	return x.Passes(&record.Packet{RedriveOf: p.Info.Seq, AcceptedMs: atMs})
@@ -58,8 +58,11 @@ func (st *Partition) PassesHead(x *record.Mark, g *Group, r *Repo, l *Lane, prio
 // RestartedBy returns the kind of the first unfinished seek or purge that affects a priority's first waiting packet, or 0. A seek affects
 // every lane, because it either skips that packet or delivers it anew.
 func (st *Partition) RestartedBy(g *Group, r *Repo, l *Lane, priority record.Priority) (record.MarkKind, error) {
+	if st.Replays(legacy.LateMarks) {
+		return 0, nil
+	}
 	marks := g.MarksFor(r, l)
-	for i := 0; i < len(marks) && st.Has(feature.InstantMarks); i++ {
+	for i := range marks {
 		if marks[i].Kind == record.MarkSeek {
 			return record.MarkSeek, nil
 		}
@@ -71,14 +74,14 @@ func (st *Partition) RestartedBy(g *Group, r *Repo, l *Lane, priority record.Pri
 }
 
 func (st *Partition) SeekEndsParking(g *Group, r *Repo) bool {
-	return st.Has(feature.InstantMarks) && g.HeldFromMs(r.ID) != notHeld
+	return !st.Replays(legacy.LateMarks) && g.HeldFromMs(r.ID) != notHeld
 }
 
 // waitsAfterMarks reports whether any group will wait for a packet after all unfinished seeks and purges. If not, the second result says
 // whether a seek or purge skips the packet. Both results are false if no seek or purge is unfinished.
 func (st *Partition) waitsAfterMarks(r *Repo, priority record.Priority, p *record.Packet) (waits, skipped bool, err error) {
 	walking := st.NamespaceOf(r).Selection.Walking
-	if !st.Has(feature.InstantMarks) || len(walking) == 0 {
+	if st.Replays(legacy.LateMarks) || len(walking) == 0 {
 		return false, false, nil
 	}
 	for _, g := range slices.Concat(st.GroupsOf(r), walking) {
@@ -263,11 +266,6 @@ func CountMoves(marks []record.Mark) (n int) {
 	return n
 }
 
-// WillPass reports whether an unfinished seek or purge will remove a waiting packet from its lane. It is used only below feature.InstantMarks.
-func (g *Group) WillPass(repo string, p *record.Packet) bool {
-	return slices.ContainsFunc(g.marksBefore(repo), func(x record.Mark) bool { return x.Passes(p) })
-}
-
 // notHeld is the time from which packets are held if none are.
 const notHeld = math.MaxInt64
 
@@ -310,7 +308,7 @@ func (st *Partition) NextWalking(after record.GroupID) (next *Group) {
 // be above the cursor, because such a lane keeps no record of packets that were superseded or cancelled in this group.
 func (st *Partition) UnreadThrough(g *Group, r *Repo, l *Lane, priority record.Priority) record.Seq {
 	switch w := g.Walk; {
-	case !st.Has(feature.SeekDownwards):
+	case st.Replays(legacy.SeekUpwards):
 		return l.Cursors[priority]
 	case w.At == r.ID && w.Priority == priority && w.Compared != 0:
 		return max(l.Cursors[priority], w.Compared)
@@ -319,10 +317,10 @@ func (st *Partition) UnreadThrough(g *Group, r *Repo, l *Lane, priority record.P
 }
 
 // WillCompare reports whether a pending comparison has yet to read a waiting packet. The running comparison does not return to a packet
-// that it has passed, and omits those that are newer than its start. Below feature.OwnComparePass, every pending mark counts.
+// that it has passed, and omits those that are newer than its start.
 func (st *Partition) WillCompare(g *Group, r *Repo, l *Lane, priority record.Priority, seq record.Seq) (bool, error) {
 	marks, w := g.MarksFor(r, l), g.Walk
-	if len(marks) != 1 || marks[0] != w.Pending[0] || marks[0].Kind != record.MarkCompare || !st.Has(feature.OwnComparePass) {
+	if len(marks) != 1 || marks[0] != w.Pending[0] || marks[0].Kind != record.MarkCompare || st.Replays(legacy.MarksHideValues) {
 		return len(marks) > 0, nil
 	}
 	if w.At == r.ID && (priority < w.Priority || priority == w.Priority && seq <= w.Compared) {

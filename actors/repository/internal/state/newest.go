@@ -3,8 +3,8 @@ package state
 import (
 	"cmp"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Replaced describes the packets that a granted packet has superseded. It is never changed.
@@ -76,7 +76,7 @@ func SuccessorIn(list []*record.Valued, v *record.Valued) *record.Valued {
 // IsOutdated reports whether a newer packet has the same NewestBy value as a leased packet. An outdated packet must not
 // become a dead letter.
 func (st *Partition) IsOutdated(g *Group, r *Repo, l *Lane, seq record.Seq) (bool, error) {
-	if !st.Supersedes(g) || !st.Has(feature.SupersedeFailed) {
+	if !st.Supersedes(g) || st.Replays(legacy.FailedStay) {
 		return false, nil
 	}
 	v, err := st.LoadValued(g, r, l, l.LeasePriority, seq)
@@ -90,7 +90,7 @@ func (st *Partition) IsOutdated(g *Group, r *Repo, l *Lane, seq record.Seq) (boo
 // MayStopNewer reports whether a dead letter must not block or park its lane. This applies to a redriven packet in a group with NewestBy:
 // no newer packet can supersede it, so it would hold up the newer packets until an operator acts.
 func (st *Partition) MayStopNewer(g *Group, l *Lane, p *record.Packet) bool {
-	return p.RedriveOf != 0 && st.Supersedes(g) && st.Has(feature.SupersedeFailed) && (g.Cfg.OrderPolicy.MayBlock() || l.Valued > 0)
+	return p.RedriveOf != 0 && st.Supersedes(g) && !st.Replays(legacy.FailedStay) && (g.Cfg.OrderPolicy.MayBlock() || l.Valued > 0)
 }
 
 // ReplacedBy describes the packets that a waiting packet has superseded. It returns nil if there are none.
@@ -105,7 +105,7 @@ func (st *Partition) ReplacedBy(g *Group, r *Repo, l *Lane, priority record.Prio
 }
 
 func (st *Partition) Supersedes(g *Group) bool {
-	return g.Cfg.NewestBy != "" && st.Has(feature.Superseding)
+	return g.Cfg.NewestBy != "" && !st.Replays(legacy.NoSuperseding)
 }
 
 // GrantedPacket is one packet under a lease.
@@ -119,8 +119,8 @@ type GrantedPacket struct {
 }
 
 // A successor is a packet that has superseded another packet. A successor waits at the end of its lane. If packets arrive steadily, it
-// might never become the head, because debounced packets with other NewestBy values are ahead of it. So at feature.BoundedDebounce and above, when a
-// successor has waited for DebounceMaxMs, the debounce of all packets ahead of it ends too.
+// might never become the head, because debounced packets with other NewestBy values are ahead of it. So when a successor has waited for
+// DebounceMaxMs, the debounce of all packets ahead of it ends too.
 //
 // A lane records only the successor that has waited longest. When this packet leaves the lane, the next new successor is recorded instead.
 // If no more packets arrive, the normal debounce ends each successor's wait.
@@ -138,7 +138,7 @@ func (st *Partition) DebouncedUntil(g *Group, r *Repo, l *Lane, priority record.
 		v.SinceMs = min(v.SinceMs, longest.SinceMs)
 	}
 	untilMs := g.Cfg.DebouncedUntil(acceptedMs, v)
-	if ttlMs := int64(cmp.Or(v.TTLMs, g.Cfg.TimeToLiveMs)); ttlMs > 0 && untilMs >= acceptedMs+ttlMs && st.Has(feature.BoundedDebounce) {
+	if ttlMs := int64(cmp.Or(v.TTLMs, g.Cfg.TimeToLiveMs)); ttlMs > 0 && untilMs >= acceptedMs+ttlMs && !st.Replays(legacy.EndlessDebounce) {
 		untilMs = acceptedMs + ttlMs/2 // otherwise the packet would expire without a delivery
 	}
 	return l.EndedWait.Limit(seq, untilMs), nil

@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // PacketState is a packet's delivery state in a group.
@@ -78,7 +78,7 @@ func (st *Partition) publishedStatus(g *Group, r *Repo, l *Lane, x *PacketStatus
 	if stored && err == nil {
 		waits, err = st.WaitsFor(g, r, l, priority, x.Seq)
 	}
-	if err == nil && (waits || stored && (x.Seq <= l.Cursors[priority] || !l.ByKind || st.Has(feature.SeekDownwards))) {
+	if err == nil && (waits || stored && (x.Seq <= l.Cursors[priority] || !l.ByKind || !st.Replays(legacy.SeekUpwards))) {
 		err = st.storedStatus(g, r, l, priority, &h, waits, x)
 	}
 	switch {

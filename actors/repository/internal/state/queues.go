@@ -3,16 +3,16 @@ package state
 import (
 	"slices"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// From feature.Queues on, a namespace may have thousands of groups, each with repositories of its own. The work for one
-// repository must then not depend on the groups that do not take it.
+// A namespace may have thousands of groups, each with repositories of its own. The work for one repository must then not depend on the
+// groups that do not take it.
 
 // PossibleTakers returns the groups that may have a lane in a repository, sorted by id. The list may include other groups.
 func (st *Partition) PossibleTakers(ns *Namespace, r *Repo) []*Group {
-	if a := ns.AudienceOf(r); a != nil && st.Has(feature.Queues) {
+	if a := ns.AudienceOf(r); a != nil && !st.Replays(legacy.VisitsAllGroups) {
 		return a.All
 	}
 	return ns.Groups
@@ -20,7 +20,7 @@ func (st *Partition) PossibleTakers(ns *Namespace, r *Repo) []*Group {
 
 // AwaitsVisit reports whether a group's walk or removal may still need a repository's records.
 func (st *Partition) AwaitsVisit(ns *Namespace, r *Repo) bool {
-	if pending := len(ns.Selection.Walking) > 0 || ns.DeletedGroups > 0; !pending || !st.Has(feature.Queues) {
+	if pending := len(ns.Selection.Walking) > 0 || ns.DeletedGroups > 0; !pending || st.Replays(legacy.VisitsAllGroups) {
 		return pending
 	}
 	takes := func(g *Group) bool { return g.TakesRepo(r.ID) }
@@ -32,10 +32,9 @@ func (st *Partition) IsEmpty(g *Group) bool {
 	return st.WaitingCounts(g) == [record.Priorities]uint64{} && g.IsCountFinal()
 }
 
-// ExtendsRetention reports whether a group's time to live also applies beyond the retention. Below feature.ExtendedRetention, a
-// namespace's own retention is not extended.
+// ExtendsRetention reports whether a group's time to live also applies beyond the retention.
 func (st *Partition) ExtendsRetention(g *Group) bool {
-	return g.Cfg.OnExpiry == record.ExpiryDelete && g.Cfg.TimeToLiveMs != 0 && (st.Has(feature.ExtendedRetention) || g.Namespace.Cfg.RetentionMs == 0)
+	return g.Cfg.OnExpiry == record.ExpiryDelete && g.Cfg.TimeToLiveMs != 0 && (!st.Replays(legacy.RetentionWins) || g.Namespace.Cfg.RetentionMs == 0)
 }
 
 // MaxSweepDelayMs limits how long the sweep waits before it checks a packet with an extended retention again. The wait moves

@@ -203,8 +203,7 @@ type FenceByAge struct {
 // SpellingSeparator follows a producer's name if an alternative spelling of the repository's name is appended. UTF-8 never has this byte.
 const SpellingSeparator = 0xff
 
-// SeqFloor returns the value above which the entry with the given index assigns sequences. The
-// value is 0 at first, and rises with each recovery or restore (see RecoveryIndexGap). So a
-// sequence that lost replicas have assigned is never reused, even if only those replicas knew the
-// repository. feature.RaisedSeqs excludes builds that lack this rule from the cluster.
+// SeqFloor returns the value above which the entry with the given index assigns sequences. The value is 0 at first, and rises with each
+// recovery or restore (see RecoveryIndexGap). So a sequence that lost replicas have assigned is never reused, even if only those replicas
+// knew the repository.
 func SeqFloor(index uint64) record.Seq { return record.Seq(index &^ (wire.RecoveryIndexGap - 1)) }

@@ -29,5 +29,5 @@ func (st *Partition) KeepsOrder(g *Group, repo string) bool {
 // OutlastsRetentionBytes reports whether Config.RetentionBytes refuses a group's new packets instead of ending its oldest. Blocking a
 // repository would free nothing. The answer is the same for all repositories, because only the group's total of packets is known.
 func (st *Partition) OutlastsRetentionBytes(g *Group) bool {
-	return st.KeepsOrder(g, "") || st.Has(feature.ExtendedRetention) && st.ExtendsRetention(g)
+	return st.KeepsOrder(g, "") || st.ExtendsRetention(g)
 }

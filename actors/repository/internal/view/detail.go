@@ -13,7 +13,7 @@ type LaneDetail struct {
 	// Next is the packet that is leased, halts the lane, or will be delivered first. Its Seq is 0
 	// if nothing waits.
 	Next NextPacket
-	// Holder is the worker that has held the lease since LeasedMs. Below feature.WorkerRecords only its session is known, and LeasedMs is 0.
+	// Holder is the worker that has held the lease since LeasedMs. For a lease of release 0.1.0 only its session is known, and LeasedMs is 0.
 	Holder   record.Worker
 	LeasedMs int64
 	// PartlySettled is true if part of the lease is settled.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
@@ -133,9 +132,6 @@ func (m *View) ReplacedSinceErase(id record.GroupID, repo []byte, token record.T
 // to an erased packet. Apply needs only the position or the id to answer. If the record of that position or id has
 // expired meanwhile, Apply refuses the packet with Void. The last argument is the caller's current time.
 func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
-	if !m.state.Has(feature.StrippedResends) {
-		return
-	}
 	defer m.state.Repos.Trim()
 	var id record.ID
 	var known bool
@@ -165,7 +161,7 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 
 // PublishPacket is one packet of a publish command. AddPacket copies its slices.
 type PublishPacket struct {
-	Raw            []byte // the packet's protobuf bytes, as sent; from feature.Packed on they may be packed
+	Raw            []byte // the packet's protobuf bytes, as sent, or packed
 	Tail           []byte // appended to Raw, so that adding a missing checksum needs no copy
 	RawCRC         uint32 // CRC-32C of Raw and Tail
 	ContentCRC     uint32
@@ -176,10 +172,9 @@ type PublishPacket struct {
 	Sequence       uint64
 	TTLMs          uint64 // 0: none
 	DeliverAfterMs uint64
-	// RequireRepo makes Apply refuse the packet if its repository does not exist yet. Set it only
-	// if [View.RestrictsNames] returns true.
+	// RequireRepo makes Apply refuse the packet if its repository does not exist yet.
 	RequireRepo bool
-	// Timer, if not nil, makes Apply store the packet as a timer. It requires feature.Timers, and excludes DeliverAfterMs.
+	// Timer, if not nil, makes Apply store the packet as a timer. It excludes DeliverAfterMs.
 	Timer *wire.Timer
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -256,7 +255,7 @@ func (m *View) CanEvict(repo []byte) (bool, error) {
 	}
 	defer m.state.Repos.Trim()
 	ns := m.state.NamespaceOf(r)
-	if !m.state.Has(feature.Managed) || ns == nil || len(ns.Groups) == 0 {
+	if ns == nil || len(ns.Groups) == 0 {
 		return false, nil
 	}
 	e := m.state.NewEviction(ns, r)

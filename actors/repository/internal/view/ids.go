@@ -6,7 +6,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -68,7 +67,7 @@ func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
 	defer m.state.Repos.Trim()
 	now = max(now, m.state.LogTimeMs)
 	known, found, err := m.state.FindID(string(repo), p.ID, now)
-	if !found || !m.state.Has(feature.IDReuse) {
+	if !found {
 		return false, err
 	}
 	if outlived := m.state.IsOutlived(string(repo), &known, new(wire.ProvenanceOf(p.Raw)), now); outlived || !p.IDByContent {

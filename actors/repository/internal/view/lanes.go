@@ -7,7 +7,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -217,7 +216,7 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 		return "", err
 	}
 	*res = GrantResult{
-		Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: m.state.Has(feature.Queues) && !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
+		Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
 		EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, LeftMs: l.LeaseLeftMs, Expired: l.Expired, ReturnedFrom: l.ReturnedFrom, Tenant: m.state.DeliveredTenant(g, r, l),
 	}
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
@@ -263,7 +262,7 @@ type GrantResult struct {
 	More            bool   // the granted priority may have more packets
 	OtherPriorities bool   // the lane has packets of other priorities
 	Suspect         bool   // the previous attempt at the first packet ended by lease expiry
-	AnyOrder        bool   // the feature level and the group allow Settle.Ahead
+	AnyOrder        bool   // the group allows Settle.Ahead
 	Checkpoints     bool   // packets of the lane have checkpoints
 	EndMs           int64  // the lease's stored end, as log time; 0: none
 	RenewedMs       int64  // the log time at which a long lease last started its length; 0: not a long lease

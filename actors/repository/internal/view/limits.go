@@ -5,15 +5,14 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
 // Allowance describes a group's limits at the given time, or at the log time if that is later. The second result is false if no limit
-// applies, as always below feature.ExactLimits. A loan from a removed limit is still reported, so that it can be returned.
+// applies. A loan from a removed limit is still reported, so that it can be returned.
 func (m *View) Allowance(id record.GroupID, now int64) (a state.Allowance, limited bool) {
 	g := m.state.Group(id)
-	if g == nil || !m.state.Has(feature.ExactLimits) {
+	if g == nil {
 		return a, false
 	}
 	a = m.state.Allowance(g, max(now, m.state.LogTimeMs))
@@ -105,7 +104,7 @@ func (h *Home) Overdrawn() bool {
 // the log time if that is later. Call it only on the lending partition.
 func (m *View) Homes(id record.GroupID, now int64) (homes []Home, err error) {
 	g := m.state.Group(id)
-	if g == nil || !m.state.Has(feature.ExactLimits) {
+	if g == nil {
 		return nil, nil
 	}
 	now = max(now, m.state.LogTimeMs)

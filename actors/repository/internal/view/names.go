@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/actors/repository/internal/legacy"
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -96,11 +96,10 @@ func (m *View) FindIDIn(r *NamedRepo, id []byte, now int64) (seq record.Seq, err
 	return seq, err
 }
 
-// From feature.NameRules on, a new repository cannot have a name that package internal/protocol/reponame rejects. Apply
-// cannot check names, because the Unicode tables depend on the Go version. So the leader checks them, and sets
-// PublishPacket.RequireRepo on each packet with a rejected name. Apply accepts such a packet only for an existing
-// repository. Once the level is applied, the set of repositories with such names cannot grow. From then on, if a caller
-// finds no repository with such a name, it may use the name's composed Unicode form.
+// A new repository cannot have a name that package internal/protocol/reponame rejects. Apply cannot check names, because the Unicode
+// tables depend on the Go version. So the leader checks them, and sets PublishPacket.RequireRepo on each packet with a rejected name.
+// Apply accepts such a packet only for an existing repository. So the set of repositories with such names cannot grow. If a caller finds
+// no repository with such a name, it may use the name's composed Unicode form.
 
 // Spelling says whether a repository exists under a name that is not allowed for new repositories.
 type Spelling uint8
@@ -131,5 +130,5 @@ func (m *View) Spelling(repo []byte) (Spelling, error) {
 // not allowed for new repositories. It is false until the partition has settings, because the
 // feature level is unknown before that.
 func (m *View) RestrictsNames() bool {
-	return m.state.Has(feature.NameRules) && m.state.Cfg.Version > 0
+	return !m.state.Replays(legacy.AnyName) && m.state.Cfg.Version > 0
 }

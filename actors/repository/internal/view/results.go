@@ -5,7 +5,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -23,9 +22,6 @@ func (m *View) ResultOf(id record.GroupID, repo []byte, seq record.Seq, now int6
 // the name of a SkipCause. A SkipCause comes with the stored name of the first affected group. The cause is "" if the packet was not
 // removed. A record's expiry is checked at the given time, or at the log time if that is later.
 func (m *View) Withdrawn(repo []byte, seq record.Seq, now int64) (how, group string, err error) {
-	if !m.state.Has(feature.Managed) {
-		return "", "", nil
-	}
 	switch c, err := m.state.LoadCancelRecord(string(repo), seq); {
 	case err != nil:
 		return "", "", err
@@ -47,8 +43,8 @@ func (m *View) Withdrawn(repo []byte, seq record.Seq, now int64) (how, group str
 	return "", "", nil
 }
 
-// PublishedSeq returns the sequence under which a redriven or cancelled packet was published. It returns
-// seq for all other packets, and for a redrive below feature.Managed.
+// PublishedSeq returns the sequence under which a redriven or cancelled packet was published. It returns seq for all other packets, and
+// for a redrive of release 0.1.0.
 func (m *View) PublishedSeq(repo []byte, seq record.Seq) (record.Seq, error) {
 	c, err := m.state.ReadCancelRecord(string(repo), seq)
 	return cmp.Or(c.Seq, seq), err

@@ -10,7 +10,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -196,22 +195,13 @@ func (m *View) MaintenanceDue(now int64) (due MaintenanceDue, err error) {
 	due.Sweep = m.canSweepByBytes() || m.state.Overview.RetentionIsDue(now) ||
 		first(record.TableAge, now-int64(m.state.DefaultNamespace.Limits.RetentionMs)) || first(record.TableDeadAge, now-int64(m.state.Cfg.DeadRetentionMs))
 	due.Housekeep = first(record.TableRecheck, now) || first(record.TableIdleProducer, now-int64(m.state.Cfg.ProducerIdleMs)) || len(m.state.FencesByAge) > 0 && m.state.IdleExpired(m.state.FencesByAge[0].AtMs, now)
-	due.Housekeep = due.Housekeep || m.anyBucketExpired(now) || m.state.Has(feature.LiveOutput) && first(record.TableExpiry, now)
-	due.Housekeep = due.Housekeep || m.state.Has(feature.SupersedeWhenDue) && first(record.TableDue, now) // any entry compares the packets that have become due
-	if !due.Housekeep && m.state.Has(feature.InstantMarks) && err == nil {
+	due.Housekeep = due.Housekeep || m.anyBucketExpired(now) || first(record.TableExpiry, now)
+	due.Housekeep = due.Housekeep || first(record.TableDue, now) // any entry compares the packets that have become due
+	if !due.Housekeep && err == nil {
 		_, due.Housekeep, err = m.state.Reader.Get(m.state.Keys.Meta(record.MetaNewRetention))
 	}
 	return due, err
 }
-
-// AllowsUncharged reports whether the feature level allows retries that do not count as an attempt.
-func (m *View) AllowsUncharged() bool { return m.state.Cfg.FeatureLevel >= feature.Uncharged }
-
-// AllowsGrowth reports whether the feature level allows adding packets to an open lease.
-func (m *View) AllowsGrowth() bool { return m.state.Cfg.FeatureLevel >= feature.Packed }
-
-// AllowsIDWindows reports whether the feature level allows packets with id_window.
-func (m *View) AllowsIDWindows() bool { return m.state.Has(feature.Queues) }
 
 // Forgotten returns how many repositories the Machine has forgotten since it was loaded.
 func (m *View) Forgotten() uint64 { return m.state.Forgotten }
