@@ -84,7 +84,11 @@ func (t *batchHandler) filterPacket() {
 	case intake.Busy:
 		t.answer(in.refusedResult(i, refusedInFlight.ForRepository(a.r.name, a.r.partition.relay.drainRetryDelay(a.r))))
 	case intake.Reply:
-		res := in.refusedResult(i, CodeRefusal(v.Result.Code, v.Result.Expected))
+		refusalOf := CodeRefusal
+		if wire.IsSendProducer(p.Producer) {
+			refusalOf = SendRefusal
+		}
+		res := in.refusedResult(i, refusalOf(v.Result.Code, v.Result.Expected))
 		if res.Refusal == nil {
 			res.Seq, res.Duplicate, res.ContentDiffers = v.Result.Seq, true, v.Result.ContentDiffers
 			in.relay.metrics.countContentID(p.IDByContent, true)

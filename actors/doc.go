@@ -19,7 +19,6 @@
 //	applied      a partition's applied state on each replica
 //	maintenance  expiry, retention and the spill
 //	refuse       refusals and their codes
-//	idfill       made-up packet ids for the load test
 //
 // The deterministic cores are repository (Apply), intake (filter, batcher, budget), lease and
 // diagnosis.

@@ -104,6 +104,16 @@ func conflictRefusal(id []byte, first repository.Seq) *refuse.Refusal {
 	}
 }
 
+var refusedOldSend = &refuse.Refusal{Code: refuse.CodeAcceptedEarlier, Field: refusedTooOld.Field, Reason: refusedTooOld.Reason, Message: refusedTooOld.Message}
+
+// SendRefusal is CodeRefusal for a send. Its source deletes a send that was accepted earlier, so that answer has a code of its own.
+func SendRefusal(code repository.Code, expected uint64) *refuse.Refusal {
+	if code == repository.TooOld {
+		return refusedOldSend
+	}
+	return CodeRefusal(code, expected)
+}
+
 // CodeRefusal maps Apply's code for a packet to a refusal. It returns nil for OK and Duplicate.
 func CodeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 	switch code {

@@ -27,6 +27,7 @@ type openLease struct {
 	startsFirst        bool   // see Delivery.StartsFirst
 	tenant             string // see Delivery.Tenant
 	isLong             bool   // its renewals are logged, even without a stored end
+	anyOrder           bool   // settlements may go ahead, because the group is not stateful: see settle_ahead.go
 	hasCheckpoints     bool   // its lane had checkpoints at the grant
 
 	priority    repository.Priority
@@ -70,7 +71,7 @@ type openLease struct {
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
-		isLong: res.RenewedMs != 0, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, leftMs: res.LeftMs, tenant: res.Tenant,
+		isLong: res.RenewedMs != 0, anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, leftMs: res.LeftMs, tenant: res.Tenant,
 		hasCheckpoints: res.Checkpoints,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()

@@ -70,6 +70,45 @@ func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 	})
 }
 
+// A packet that is settled out of order takes effect, and is answered, together with the packets
+// before it.
+func TestDoneOutOfOrder(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDeliveryHarness(t, nil)
+		d.settleInOrder()
+		d.send("r", 4)
+		w := d.open(SessionConfig{Credit: 100, CarriesState: true})
+		b := w.want(4, "[1 2 3 4]")
+		third, fourth := w.settle(done(&b[2])), w.settle(done(&b[3]))
+		actorstest.Pass(time.Second)
+		third.want("open")
+		w.settle(done(&b[0])).want("OK")
+		third.want("open")
+		w.settle(done(&b[1])).want("OK")
+		third.want("OK")
+		fourth.want("OK")
+	})
+}
+
+// If an earlier packet then fails, the later settlement does not take effect.
+func TestDoneBehindAFailureGoesBack(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDeliveryHarness(t, nil)
+		d.settleInOrder()
+		d.send("r", 3)
+		w := d.open(SessionConfig{Credit: 100, CarriesState: true})
+		b := w.want(3, "[1 2 3]")
+		third := w.settle(done(&b[2]))
+		second := w.settle(retry(&b[1], "no"))
+		third.want(refuse.CodeStaleLease) // at once: it can't take effect any more
+		second.want("open")               // an earlier packet may still fail
+		w.settle(done(&b[0])).want("OK")
+		second.want("OK")
+		w.allDone(w.want(1, "[2]"))
+		w.want(1, "[3]")
+	})
+}
+
 func TestBackoffOfALaneGrows(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)

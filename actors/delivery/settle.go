@@ -214,7 +214,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	if x.Outcome != OutcomeDone {
 		unseen = l.batch.QueuedCredit()
 	}
-	l.batch.AcceptLate(g.cfg.Load().LateDone)
+	l.batch.AcceptLate(l.anyOrder && g.cfg.Load().LateDone)
 	verdict, freed := l.batch.SettleWith(x.Seq, lease.SettleOutcome(x.Outcome), why, result, extras, l.mayGoAhead(s, x.Seq), t)
 	if verdict == lease.Accepted && x.Outcome == OutcomeDone && x.Error == wire.MovedAsDead {
 		l.movedAsDead = append(l.movedAsDead, x.Seq)

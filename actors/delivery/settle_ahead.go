@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// A settlement need not wait for the earlier packets of its lease (lease.Batch has the
+// Unless the group is stateful, a settlement need not wait for the earlier packets of its lease (lease.Batch has the
 // rules). But most workers on a stream settle in order, and do not wait for the answers. If one of their settlements is
 // refused and sent again, the later ones must not overtake it. Otherwise their next packets would be published out of
 // order, or the earlier packet would run again after the later ones. So a stream's settlement is held back in two cases:
@@ -24,8 +24,8 @@ const resendWait = 500 * time.Millisecond
 // did not arrive on a stream. The caller holds l.mu.
 func (l *openLease) mayGoAhead(s *session, seq repository.Seq) bool {
 	switch {
-	case s == nil:
-		return true
+	case !l.anyOrder || s == nil:
+		return l.anyOrder
 	case l.followsRefused(seq):
 		return false
 	case !l.batch.MayBeResent():

@@ -13,7 +13,7 @@ import (
 
 const stale = refuse.CodeStaleLease
 
-// withAnyOrder runs f at the level that allows settling in any order. A worker holds the packets 1 to 4 under a lease of 5 s.
+// withAnyOrder runs f in a group that allows settling in any order. A worker holds the packets 1 to 4 under a lease of 5 s.
 func withAnyOrder(t *testing.T, lateDone bool, f func(t *testing.T, w *testWorker, b []Delivery)) {
 	t.Helper()
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {

@@ -127,7 +127,7 @@ func (s *session) takeBack(q *peerv1.TakeBackRequest, partitions map[*partitionL
 // takeBack releases the packets after the given one, and reports whether the log already shows that. The caller holds l.s.mu.
 func (l *openLease) takeBack(cb *commandBatch, last repository.Seq) (finished bool) {
 	l.mu.Lock()
-	freed, finished := l.batch.TakeBack(last)
+	freed, finished := l.batch.TakeBack(last, l.anyOrder)
 	l.advance(cb)
 	l.mu.Unlock()
 	l.s.releaseCredit(l, freed, 0)

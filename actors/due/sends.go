@@ -89,7 +89,7 @@ func OutcomeOf(q *repository.DueSends, refusals []*refuse.Refusal) (x repository
 // wasAccepted reports whether a refusal proves that the target has accepted the packet earlier: it knows a later epoch, or no longer has the
 // position's receipt.
 func wasAccepted(why *refuse.Refusal) bool {
-	return why.Code == refuse.CodeFenced || why.Code == refuse.CodeInvalidArgument && why.Field == "position.sequence"
+	return why.Code == refuse.CodeFenced || why.Code == refuse.CodeAcceptedEarlier
 }
 
 // offer publishes the packets of all queues, and returns their answers in the same order.

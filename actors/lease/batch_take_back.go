@@ -5,11 +5,11 @@ import (
 	"github.com/waystation/waystation/internal/invariant"
 )
 
-// TakeBack releases the packets after the given one as unstarted, because the worker has never received them. The
-// release is stored without waiting for the earlier packets, so that a new leader knows of it.
+// TakeBack releases the packets after the given one as unstarted, because the worker has never received them. If ahead
+// is true, the release is stored without waiting for the earlier packets, so that a new leader knows of it.
 //
 // finished is false while a step has still to store the release. The caller then repeats the call, because a step can fail.
-func (b *Batch[T]) TakeBack(last repository.Seq) (freed int, finished bool) {
+func (b *Batch[T]) TakeBack(last repository.Seq, ahead bool) (freed int, finished bool) {
 	if invariant.Broken(invariant.InheritedStays) && b.inherited {
 		return 0, true
 	}
@@ -24,6 +24,8 @@ func (b *Batch[T]) TakeBack(last repository.Seq) (freed int, finished bool) {
 	if b.failIndex != at {
 		freed = b.failAt(at, Release, FailureDetail{Unstarted: true})
 	}
-	b.allowAhead(at)
-	return freed, false
+	if ahead {
+		b.allowAhead(at)
+	}
+	return freed, !ahead && b.UnsettledBefore(b.items[at].Seq) != 0
 }

@@ -70,6 +70,7 @@ const (
 	CodeGap               = "GAP"
 	CodeFenced            = "FENCED"
 	CodeUnknownProducer   = "UNKNOWN_PRODUCER"
+	CodeAcceptedEarlier   = "ACCEPTED_EARLIER" // only nodes get it, for sends
 	CodeStaleLease        = "STALE_LEASE"
 	CodeInternal          = "INTERNAL"
 	CodeUnauthenticated   = "UNAUTHENTICATED"

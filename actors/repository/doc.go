@@ -15,7 +15,7 @@
 //   - Package internal/state has the caches, and the reads that Apply and the queries share.
 //   - Package internal/view has the queries of a [View]. It has no Effects, so a write from a query does not compile.
 //   - This package has the [Machine], which embeds its View and applies commands. Only these methods write: Apply,
-//     [Machine.Spill], [Machine.Detach], [Machine.SpillDetached], and [Machine.ImportIDs] (for load tests).
+//     [Machine.Spill], [Machine.Detach] and [Machine.SpillDetached].
 //
 // Package internal/legacy and the files named replay_*.go have the rules of earlier releases, which only stored entries
 // need. Take each call of Replays as false to read today's rules.

@@ -317,6 +317,6 @@ func TestFeatureLevelWaitsForEveryMember(t *testing.T) {
 		v := &View{Nodes: []Node{{State: NodeActive, Features: Features{1, 3}}, {State: state, Features: Features{1, 2}}}}
 		testkit.Prints(t, state.String(), "true", errors.Is((&RaiseFeature{3}).apply(v, ApplyContext{}).Result.Err, want))
 	}
-	testkit.Prints(t, "this build supports the first level and the newest", "true true", Supported().Has(feature.First), Supported().Has(feature.WorkerRecords))
+	testkit.Prints(t, "this build supports the first level and the newest", "true true", Supported().Has(feature.First), Supported().Has(feature.Newest))
 	testkit.Prints(t, "it supports no level 0", "false", Supported().Has(0))
 }

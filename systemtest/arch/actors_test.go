@@ -17,22 +17,17 @@ var actorsTable = map[string][]string{
 	"actors/timing":       {},
 	"actors/timing/spans": {"actors/timing"},
 	"actors/query":        {"actors/applied"},
-	"actors/idfill":       {"actors/applied"},
 	"actors/applied":      {},
 	"actors/maintenance":  {},
 }
-
-// trialImporters lists the only package that may import each package for trials. Empty means
-// that only tests may.
-var trialImporters = map[string]string{"actors/idfill": "node/program/trial", "actors/internal/actorstest": ""}
 
 func TestActorsPackagesPointOneWay(t *testing.T) {
 	for _, f := range sources(t) {
 		from := path.Dir(f.path)
 		for _, imp := range imports(f) {
 			to := strings.TrimPrefix(imp, module+"/")
-			if only, trial := trialImporters[to]; trial && from != only {
-				t.Errorf("%s imports %s, which is for trials and tests", f.path, to)
+			if to == "actors/internal/actorstest" {
+				t.Errorf("%s imports %s, which is for tests", f.path, to)
 			}
 			if _, listed := actorsTable[to]; listed && under(from, "actors") && !slices.Contains(actorsTable[from], to) {
 				t.Errorf("%s imports %s: %s may import %v only", f.path, to, from, actorsTable[from])

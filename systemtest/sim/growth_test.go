@@ -9,7 +9,7 @@ import (
 // growLeases proposes to add packets to each lease of the worker, as a real node does when a worker has room for more. It
 // does not check whether the group's settings allow that, because the state machine must refuse such a proposal itself.
 func (d *partitionLeader) growLeases(id repository.GroupID, q asker) {
-	if !d.g.part.machine.AllowsGrowth() || d.g.w.settings.Singly == 0 { // only then does the batch follow the lease
+	if d.g.w.settings.Singly == 0 { // only then does the batch follow the lease
 		return
 	}
 	for _, repo := range d.g.w.repos(int(d.g.id)) {

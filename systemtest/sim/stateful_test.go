@@ -366,7 +366,7 @@ func (s *statefulRun) offer(round *sendRound, queue int) {
 		})
 		x.dones = append(x.dones, func(res *repository.Results) {
 			for i := 0; res != nil && i < len(packets); i++ {
-				refusals[i] = actors.CodeRefusal(res.Publish[first+i].Code, res.Publish[first+i].Expected)
+				refusals[i] = actors.SendRefusal(res.Publish[first+i].Code, res.Publish[first+i].Expected)
 			}
 			round.missing--
 		})

@@ -5,9 +5,8 @@ import "fmt"
 // CheckCluster refuses a cluster whose level is too low for the clients and commands. Call it before a request whose
 // fields the nodes of such a cluster would silently ignore.
 func CheckCluster(level uint32) error {
-	const lowest = 19
-	if level >= lowest {
+	if level >= Oldest {
 		return nil
 	}
-	return fmt.Errorf("the cluster has feature level %d, and this version needs %d: update all nodes to 0.6.0, then run `waystation upgrade --yes`", level, lowest)
+	return fmt.Errorf("the cluster has feature level %d, and this version needs %d: update all nodes to 0.6.0, then run `waystation upgrade --yes`", level, Oldest)
 }
