@@ -75,9 +75,9 @@ func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 func TestDoneOutOfOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.settleInOrder()
+		d.addStatefulGroup()
 		d.send("r", 4)
-		w := d.open(SessionConfig{Credit: 100, CarriesState: true})
+		w := d.open(SessionConfig{Group: "s", Credit: 100, CarriesState: true})
 		b := w.want(4, "[1 2 3 4]")
 		third, fourth := w.settle(done(&b[2])), w.settle(done(&b[3]))
 		actorstest.Pass(time.Second)
@@ -94,9 +94,9 @@ func TestDoneOutOfOrder(t *testing.T) {
 func TestDoneBehindAFailureGoesBack(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.settleInOrder()
+		d.addStatefulGroup()
 		d.send("r", 3)
-		w := d.open(SessionConfig{Credit: 100, CarriesState: true})
+		w := d.open(SessionConfig{Group: "s", Credit: 100, CarriesState: true})
 		b := w.want(3, "[1 2 3]")
 		third := w.settle(done(&b[2]))
 		second := w.settle(retry(&b[1], "no"))
@@ -209,4 +209,9 @@ func TestPriorities(t *testing.T) {
 			w.allDone(w.want(2, want))
 		}
 	})
+}
+
+// addStatefulGroup creates the stateful group "s", in which every settlement waits for the earlier packets.
+func (d *deliveryHarness) addStatefulGroup() {
+	d.group("s", func(c *repository.GroupConfig) { c.Stateful, c.OrderPolicy = true, repository.OrderBlock })
 }

@@ -8,13 +8,11 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/actors/repository"
 )
 
 func pullOneLease(t *testing.T, n int) (*deliveryHarness, []Delivery) {
 	t.Helper()
 	d := newDeliveryHarness(t, nil)
-	d.settleInOrder()
 	d.send("r", n)
 	b, err := d.service.Pull(t.Context(), PullConfig{Group: "g"})
 	if err != nil || len(b) != n {
@@ -28,15 +26,13 @@ func TestSettlingOutOfOrderNamesTheMissingPacket(t *testing.T) {
 		d, b := pullOneLease(t, 4)
 		start := time.Now()
 		out, err := d.service.Settle(t.Context(), "g", []Settlement{done(&b[2]), done(&b[0]), dead(&b[3], "no")})
-		if err != nil || out[1].Refusal != nil || time.Since(start) != 5*time.Second {
+		if err != nil || out[0].Refusal != nil || out[1].Refusal != nil || time.Since(start) != 5*time.Second {
 			t.Fatalf("after %v: %+v, %v", time.Since(start), out, err)
 		}
-		for _, r := range []*refuse.Refusal{out[0].Refusal, out[2].Refusal} {
-			if r == nil || r.Code != refuse.CodeUnavailable || r.Expected != 2 || !strings.Contains(r.Message, "settle 2, then") {
-				t.Errorf("refusal: %#v", r)
-			}
+		if r := out[2].Refusal; r == nil || r.Code != refuse.CodeUnavailable || r.Expected != 2 || !strings.Contains(r.Message, "settle 2, then") {
+			t.Errorf("refusal: %#v", r)
 		}
-		for _, x := range []Settlement{done(&b[1]), done(&b[2]), dead(&b[3], "no")} {
+		for _, x := range []Settlement{done(&b[1]), dead(&b[3], "no")} {
 			if out, err := d.service.Settle(t.Context(), "g", []Settlement{x}); err != nil || out[0].Refusal != nil {
 				t.Errorf("packet %d, as the refusal advised: %+v, %v", x.Seq, out, err)
 			}
@@ -44,7 +40,7 @@ func TestSettlingOutOfOrderNamesTheMissingPacket(t *testing.T) {
 	})
 }
 
-// The last packet is settled first, and the others follow 900 ms apart. Its call waits for them, but no longer than 5 s.
+// The last packet is rejected first, and the others follow 900 ms apart. Its call waits for them, but no longer than 5 s.
 func TestConcurrentSettlementsWaitForEachOther(t *testing.T) {
 	for n, awaited := range map[int]uint64{6: 0, 8: 6} {
 		actorstest.Bubble(t, func(t *testing.T) {
@@ -59,7 +55,7 @@ func TestConcurrentSettlementsWaitForEachOther(t *testing.T) {
 					}
 				}
 			})
-			out, err := d.service.Settle(t.Context(), "g", []Settlement{done(&b[n-1])})
+			out, err := d.service.Settle(t.Context(), "g", []Settlement{dead(&b[n-1], "no")})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -68,9 +64,4 @@ func TestConcurrentSettlementsWaitForEachOther(t *testing.T) {
 			}
 		})
 	}
-}
-
-// settleInOrder makes the group "g" stateful, so that every settlement waits for the earlier packets.
-func (d *deliveryHarness) settleInOrder() {
-	d.update(func(c *repository.GroupConfig) { c.Stateful, c.OrderPolicy = true, repository.OrderBlock })
 }

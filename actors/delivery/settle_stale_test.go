@@ -87,15 +87,14 @@ func TestSettlingTwice(t *testing.T) {
 func TestUnarySettlements(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.settleInOrder()
 		d.send("r", 3)
 		b, err := d.service.Pull(context.Background(), PullConfig{Group: "g"})
 		if err != nil || seqs(b) != "[1 2 3]" {
 			t.Fatalf("pulled %s, %v", seqs(b), err)
 		}
 		start := time.Now()
-		out, err := d.service.Settle(context.Background(), "g", []Settlement{done(&b[1]), done(&b[2])})
-		if err != nil || len(out) != 2 || out[0].Refusal == nil || out[0].Refusal.Code != refuse.CodeUnavailable || out[1].Seq != 3 {
+		out, err := d.service.Settle(context.Background(), "g", []Settlement{done(&b[1]), dead(&b[2], "no")})
+		if err != nil || len(out) != 2 || out[1].Refusal == nil || out[1].Refusal.Code != refuse.CodeUnavailable || out[1].Seq != 3 {
 			t.Fatalf("settled before their turn: %+v, %v", out, err)
 		}
 		if waited := time.Since(start); waited != d.service.cfg.SettleWait {
@@ -104,8 +103,9 @@ func TestUnarySettlements(t *testing.T) {
 		if out, err := d.service.Settle(context.Background(), "g", []Settlement{done(&b[0])}); err != nil || out[0].Refusal != nil {
 			t.Fatalf("settled the first: %+v, %v", out, err)
 		}
+		actorstest.Pass(0)
 		info := d.lookup("r", 3)
-		if info.Groups[0].State != "done" {
+		if info.Groups[0].State != "dead" {
 			t.Errorf("the last one is %s", info.Groups[0].State)
 		}
 		if _, err := d.service.Settle(context.Background(), "nobody", nil); actorstest.RefusalIn(err) == nil || actorstest.RefusalIn(err).Code != refuse.CodeNotFound {
@@ -118,7 +118,7 @@ func TestUnarySettlements(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := d.service.Settle(ctx, "g", []Settlement{done(&c[1])}); err == nil {
+		if _, err := d.service.Settle(ctx, "g", []Settlement{dead(&c[1], "no")}); err == nil {
 			t.Error("a call that was given up got an answer")
 		}
 	})

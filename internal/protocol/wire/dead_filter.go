@@ -1,6 +1,5 @@
 package wire
 
-// NewFilterMark is a prefix for the `reason` of a dead-letter request. Add it if the request sets `error_group`, `error_text` or `letters`.
-// Without the prefix, an older node would ignore these fields and act on too many dead letters. With it, that node refuses the request. An
-// older node may also drop the fields when it forwards a request. So a newer node refuses the prefix if none of the fields is set.
+// NewFilterMark is the prefix that the commands and the nodes of 0.6.0 put before the `reason` of a dead-letter request with `error_group`,
+// `error_text` or `letters`.
 const NewFilterMark = "+"

@@ -7360,7 +7360,7 @@ type RedriveDeadLettersRequest struct {
 	RepoId string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	// Sequence selects one dead letter of repo_id; 0 selects all.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+" before it if and only if you set
+	// If `reason` is set, only dead letters with this reason are selected. A "+" before it is ignored if you set
 	// error_group, error_text or `letters`.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Rate limits the redrives per second; 0 means no limit.

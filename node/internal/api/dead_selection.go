@@ -29,8 +29,7 @@ type deadLetterFilter interface {
 	GetCursor() string
 }
 
-// deadLetterQueryOf converts a filter. If the newer filter fields are set, it removes wire.NewFilterMark from the reason. If they are not set,
-// an old node may have dropped them. The mark then stays, so that the request is refused instead of running without its filter.
+// deadLetterQueryOf converts a filter.
 func deadLetterQueryOf(q deadLetterFilter) query.DeadLetterQuery {
 	reason := q.GetReason()
 	if apijson.HasNewConditions(q) {

@@ -3019,8 +3019,8 @@ class Admin:
 
         repo_id: RepoId selects one repository; empty selects all.
         sequence: Sequence selects one dead letter of repo_id; 0 selects all.
-        reason: If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+"
-            before it if and only if you set error_group, error_text or `letters`.
+        reason: If `reason` is set, only dead letters with this reason are selected. A "+" before it is
+            ignored if you set error_group, error_text or `letters`.
         rate: Rate limits the redrives per second; 0 means no limit.
         limit: Limit is the most dead letters to examine; 0 means all.
         cursor: Cursor continues a previous call; empty starts at the beginning.
@@ -4701,8 +4701,8 @@ class AsyncAdmin:
 
         repo_id: RepoId selects one repository; empty selects all.
         sequence: Sequence selects one dead letter of repo_id; 0 selects all.
-        reason: If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+"
-            before it if and only if you set error_group, error_text or `letters`.
+        reason: If `reason` is set, only dead letters with this reason are selected. A "+" before it is
+            ignored if you set error_group, error_text or `letters`.
         rate: Rate limits the redrives per second; 0 means no limit.
         limit: Limit is the most dead letters to examine; 0 means all.
         cursor: Cursor continues a previous call; empty starts at the beginning.

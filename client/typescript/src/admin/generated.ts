@@ -3480,8 +3480,8 @@ export interface RedriveDeadLettersRequest {
   /** Sequence selects one dead letter of repo_id; 0 selects all. */
   sequence?: number | undefined;
   /**
-   * If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+" before it if and
-   * only if you set error_group, error_text or `letters`.
+   * If `reason` is set, only dead letters with this reason are selected. A "+" before it is ignored if you
+   * set error_group, error_text or `letters`.
    */
   reason?: string | undefined;
   /** Rate limits the redrives per second; 0 means no limit. */

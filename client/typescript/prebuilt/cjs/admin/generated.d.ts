@@ -69,8 +69,7 @@ export interface LookupPacketResponse {
     timer?: string;
     /**
      * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
-     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
-     * feature level 19.
+     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB.
      */
     timerInMs?: number;
     /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
@@ -226,8 +225,7 @@ export interface StoredPacket {
     timer?: string;
     /**
      * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
-     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
-     * feature level 19.
+     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB.
      */
     timerInMs?: number;
     /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
@@ -403,15 +401,9 @@ export interface GetRepositoryResponse {
     packetId?: string;
     /** Sends is set if packets wait at this repository for other repositories. */
     sends?: WaitingSends;
-    /**
-     * Timers and timer_bytes count the timers that have not fired, without those that were set before feature
-     * level 20.
-     */
+    /** Timers and timer_bytes count the timers that have not fired. */
     timers?: number;
-    /**
-     * Timers and timer_bytes count the timers that have not fired, without those that were set before feature
-     * level 20.
-     */
+    /** Timers and timer_bytes count the timers that have not fired. */
     timerBytes?: number;
 }
 /** GroupCursor is a group's progress in one repository. */
@@ -865,7 +857,7 @@ export interface GroupFlow {
     catchUpMs?: number;
     /**
      * Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's
-     * leader was missing, did not answer, or ran an older version.
+     * leader was missing or did not answer.
      */
     rates?: GroupRates;
     /**
@@ -1125,7 +1117,7 @@ export interface UpdateGroupResponse {
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
     flow?: GroupFlow;
-    /** Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold. */
+    /** Resumed is set if the request had `paused: false`. */
     resumed?: Resumed;
 }
 /** Resumed describes the effects of resuming a group. */
@@ -1134,10 +1126,7 @@ export interface Resumed {
     pauseEnded: boolean;
     /** HoldEnded is true if the group or a tenant was held, or a packet waited for an uncharged retry. */
     holdEnded: boolean;
-    /**
-     * HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold
-     * needs feature level 13.
-     */
+    /** HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. */
     heldUntil?: Date;
     /**
      * Incomplete is true if a partition did not answer, so that tenants or retries may still wait. Repeat the
@@ -2253,8 +2242,7 @@ export interface CodePacketInput {
     timer?: string | undefined;
     /**
      * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
-     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
-     * feature level 19.
+     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB.
      */
     timerInMs?: number | undefined;
     /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
@@ -2453,7 +2441,7 @@ export interface Worker {
     /**
      * State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets:
      * it is connected, or was a moment ago, and has missed fewer than three heartbeats. A worker is busy if a
-     * handler blocks its process. A busy worker keeps its leases. Older nodes leave this field empty.
+     * handler blocks its process. A busy worker keeps its leases.
      */
     state?: string;
 }
@@ -2705,9 +2693,9 @@ export interface Addresses {
 /** NodeDisk describes the file system of a node's data folder. */
 export interface NodeDisk {
     freeBytes: number;
-    /** SizeBytes is 0 if the node's system or version does not report it. */
+    /** SizeBytes is 0 if the node's system does not report it. */
     sizeBytes: number;
-    /** ReserveBytes is the node's --disk-reserve, or 0 if its version does not report it. */
+    /** ReserveBytes is the node's --disk-reserve. */
     reserveBytes: number;
 }
 export interface Partition {
@@ -2839,7 +2827,7 @@ export interface DoublePartitionsResponse {
     started: boolean;
     /** Disks has the result of the check for each node, sorted by name. It is empty unless started is true. */
     disks?: SplitSpace[];
-    /** Warning is text for the operator. A dry run sets it if the doubling would raise the feature level. */
+    /** Warning is text for the operator. */
     warning?: string;
 }
 /** SplitSpace compares the disk space that a doubling needs on a node with the space that the node has. */
@@ -3221,7 +3209,7 @@ export interface ReadPacketsRequest {
     limit?: number | undefined;
     /**
      * WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or has never had a
-     * packet. It is at most 60,000. Older nodes ignore this field.
+     * packet. It is at most 60,000.
      */
     waitMs?: number | undefined;
 }
@@ -3327,9 +3315,8 @@ export interface RedriveDeadLettersRequest {
     /** Sequence selects one dead letter of repo_id; 0 selects all. */
     sequence?: number | undefined;
     /**
-     * If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+" before it if and
-     * only if you set error_group, error_text or `letters`. The "+" makes older nodes refuse the request
-     * instead of ignoring those fields.
+     * If `reason` is set, only dead letters with this reason are selected. A "+" before it is ignored if you
+     * set error_group, error_text or `letters`.
      */
     reason?: string | undefined;
     /** Rate limits the redrives per second; 0 means no limit. */
@@ -4516,9 +4503,9 @@ export declare class Admin {
      */
     drainZone(zone: string, request?: DrainZoneRequest, options?: AdminOptions): Promise<DrainZoneResponse>;
     /**
-     * DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
-     * returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
-     * changes nothing. After StopDoubling, it continues the interrupted doubling.
+     * DoublePartitions checks the nodes and their disks, and starts to split each partition in two. It returns
+     * once the request is recorded. DescribeCluster shows the progress. During a doubling, the call changes
+     * nothing. After StopDoubling, it continues the interrupted doubling.
      */
     doublePartitions(request?: DoublePartitionsRequest, options?: AdminOptions): Promise<DoublePartitionsResponse>;
     /**
@@ -4546,13 +4533,10 @@ export declare class Admin {
     listKeys(request?: ListKeysRequest, options?: AdminOptions): Promise<ListKeysResponse>;
     /**
      * PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
-     * changes its permissions and limits, or rotates it. It needs feature level 18.
+     * changes its permissions and limits, or rotates it.
      */
     putKey(name: string, request?: PutKeyRequest, options?: AdminOptions): Promise<PutKeyResponse>;
-    /**
-     * PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
-     * feature level 18.
-     */
+    /** PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. */
     putIssuer(name: string, request?: PutIssuerRequest, options?: AdminOptions): Promise<PutIssuerResponse>;
     /** DeleteIssuer deletes an issuer that no rule names. */
     deleteIssuer(name: string, options?: AdminOptions): Promise<DeleteIssuerResponse>;

@@ -692,9 +692,9 @@ class Admin {
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [zone], request, options);
     }
     /**
-     * DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
-     * returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
-     * changes nothing. After StopDoubling, it continues the interrupted doubling.
+     * DoublePartitions checks the nodes and their disks, and starts to split each partition in two. It returns
+     * once the request is recorded. DescribeCluster shows the progress. During a doubling, the call changes
+     * nothing. After StopDoubling, it continues the interrupted doubling.
      */
     doublePartitions(request = {}, options) {
         const route = { method: "POST", path: "/v1/partitions/double", fixed: "", query: [], request: "DoublePartitionsRequest", answer: "DoublePartitionsResponse", idempotent: false, lasts: false };
@@ -746,16 +746,13 @@ class Admin {
     }
     /**
      * PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
-     * changes its permissions and limits, or rotates it. It needs feature level 18.
+     * changes its permissions and limits, or rotates it.
      */
     putKey(name, request = {}, options) {
         const route = { method: "POST", path: "/v1/keys/{name}/put", fixed: "", query: ["cluster"], request: "PutKeyRequest", answer: "PutKeyResponse", idempotent: false, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], request, options);
     }
-    /**
-     * PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
-     * feature level 18.
-     */
+    /** PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. */
     putIssuer(name, request = {}, options) {
         const route = { method: "POST", path: "/v1/issuers/{name}", fixed: "", query: [], request: "PutIssuerRequest", answer: "PutIssuerResponse", idempotent: false, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], request, options);
