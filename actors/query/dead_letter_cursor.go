@@ -17,7 +17,7 @@ import (
 // the heirs that remain, separated by "~".
 //
 // With the prefix "u", the cursor selects the unordered packets that were sent under the query's repository name, in all
-// partitions. A node with an older version refuses such a cursor, so it cannot select other dead letters instead.
+// partitions.
 type deadCursor struct {
 	layout partition.Layout
 	places []deadPlace // the first is the current one; empty at the end

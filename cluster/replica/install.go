@@ -101,6 +101,6 @@ func SnapshotOf(p storage.LogPosition, c Conf, t Terms) *pb.Snapshot {
 func InstallOf(s *pb.Snapshot) Install {
 	m := s.GetMetadata()
 	to := storage.LogPosition{Index: m.GetIndex(), Term: m.GetTerm()}
-	terms, _ := ParseTerms(s.GetData()) // older builds send no terms; then only the last one is known
+	terms, _ := ParseTerms(s.GetData()) // without terms, only the last one is known
 	return Install{To: to, Conf: fromConfState(m.GetConfState()), Terms: terms.forLogEnding(to)}
 }

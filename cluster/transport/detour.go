@@ -71,7 +71,7 @@ func (p *peer) tryDetour() {
 func (t *Transport) relaysFor(n identity.NodeID) []identity.NodeID {
 	var able []*peer
 	for _, p := range *t.peers.Load() {
-		if p.node != n && p.canRelay.Load() && p.hasSteadyLink() {
+		if p.node != n && p.hasSteadyLink() {
 			able = append(able, p)
 		}
 	}
@@ -134,7 +134,7 @@ func (p *peer) testDirectLink(ctx context.Context) bool {
 	if err == nil {
 		t.closeConn(dialled.conn)
 	}
-	_, refused := errors.AsType[*Refusal](err) // an older build refuses ConnRelay, but its answer proves that the link works
+	_, refused := errors.AsType[*Refusal](err) // a refusal also proves that the link works
 	return (err == nil || refused) && t.now()-began <= t.dialTimeout(p.node, direct)
 }
 

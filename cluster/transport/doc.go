@@ -24,7 +24,7 @@
 // If [Transport.AllowRest] permits it, an unused connection pauses its pings for a few seconds (pinger.go). The last ping
 // announces the rest, so that the acceptor keeps waiting. A rest does not count as silence. It ends early when a message is
 // sent, when [Transport.MarkUsed] is called, when the peer connects anew, or when a ping to any other peer has had no pong. A detour
-// never rests, and neither does a connection to an older build.
+// never rests.
 //
 // # Receivers
 //

@@ -28,7 +28,7 @@ const (
 
 // farness tracks whether a peer has a long round trip or little bandwidth, and so needs a separate connection for appends.
 type farness struct {
-	// supported is set if both ends of the current raft connection support the extra connection kinds for far peers.
+	// supported is set if there is a raft connection, and this node can use the extra connection kinds for far peers.
 	supported  atomic.Bool
 	undialable atomic.Bool  // true while attempts to open an append connection fail
 	farUntil   atomic.Int64 // the monotonic time until which the peer counts as far

@@ -46,7 +46,7 @@ const (
 	ConnRaft     ConnKind = 1
 	ConnSnapshot ConnKind = 2
 	ConnRelay    ConnKind = 4
-	// ConnAppends and ConnSnapshotSeries are extra connections to a distant peer. They are dialled only if it has set Hello.FarLinks.
+	// ConnAppends and ConnSnapshotSeries are extra connections to a distant peer.
 	ConnAppends        ConnKind = 3
 	ConnSnapshotSeries ConnKind = 5
 	// connReceiver plus a receiver's number is the kind of that receiver's connection. See Hello.Receivers.
@@ -82,14 +82,9 @@ type Hello struct {
 	// Acked is the sender's record of what the receiver's replicas have acknowledged. See
 	// Config.Acked.
 	Acked string
-	// SnapshotTurns is set on a snapshot connection by builds that know frameSnapTurn. The frame is
-	// used only if both ends set it.
-	SnapshotTurns bool
-	// FarLinks is true in the hello of a raft connection if the sender's build accepts ConnAppends, ConnRelay and ConnSnapshotSeries.
-	FarLinks bool
-	// Rests is true in the hello of a raft connection if the sender's build accepts frameRestPing.
-	Rests bool
-	// Receivers is the sender's Config.Receivers, in the hello of a raft connection. Builds with one receiver may leave it out.
+	// A node of 0.6.0 uses frameSnapTurn, the extra connections and frameRestPing only with a peer that sets these.
+	SnapshotTurns, FarLinks, Rests bool
+	// Receivers is the sender's Config.Receivers, in the hello of a raft connection. A node with one receiver leaves it out.
 	Receivers uint8
 
 	// Remote and TLS come from the connection and are not sent. TLS is nil on a plain connection.

@@ -35,7 +35,6 @@ type peer struct {
 
 	appendLinks [maxReceivers]linkMeter // of a far peer's append connection, and then of the extra receivers
 
-	canRelay  atomic.Bool  // true if the peer's build accepts ConnRelay
 	lastHeard atomic.Int64 // monotonic time of the last frame from the peer; 0 if none
 	// headroom is the value in the peer's last ping or pong. lastPing is the monotonic time of its
 	// arrival, or 0.
@@ -127,8 +126,7 @@ func (p *peer) connectAndSend(via identity.NodeID) (connected bool, err error) {
 	defer p.t.closeConn(conn)
 	p.t.metrics.connects.Inc()
 	p.link.begin(func() (tcpInfo, bool) { return readTCPInfo(conn) })
-	p.farness.supported.Store(dialled.hello.FarLinks && p.t.cfg.Entries != nil)
-	p.canRelay.Store(dialled.hello.FarLinks)
+	p.farness.supported.Store(p.t.cfg.Entries != nil)
 	p.routeAppends()
 	p.markConnected(address, via)
 	if via != direct {
@@ -136,7 +134,7 @@ func (p *peer) connectAndSend(via identity.NodeID) (connected bool, err error) {
 	}
 	stopAppends := p.startAppends(int(dialled.hello.Receivers))
 	w := newConnWriter(p, conn)
-	w.pings.mayRest = dialled.hello.Rests && via == direct // awaitDirectLink needs a detour's pongs
+	w.pings.mayRest = via == direct // awaitDirectLink needs a detour's pongs
 	err = w.run()
 	stopAppends()
 	p.observeBreak(err)

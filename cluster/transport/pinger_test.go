@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -116,30 +115,5 @@ func TestLinkInUseDoesNotRest(t *testing.T) {
 		r.sent.Store(0)
 		elapse(3 * time.Second)
 		testkit.Equal(t, "pings afterwards", r.sent.Load(), 0)
-	})
-}
-
-// An older build closes the connection at an unknown frame, or after 2 s without a ping.
-func TestConnectionToAnOlderBuildNeverRests(t *testing.T) {
-	inBubble(t, func(t *testing.T, w *testNetwork) {
-		here, there := net.Pipe()
-		defer there.Close()
-		w.setAddress(nodeID(2), "pipe2")
-		a := w.piped(1, func(c *Config) {
-			c.Dial = func(context.Context, string, string) (net.Conn, error) { return here, nil }
-		})
-		a.Connect(nodeID(2))
-		a.AllowRest(nodeID(2), testRest)
-		testkit.Must(io.ReadFull(there, make([]byte, len(magic))))
-		testkit.Must(readBlock(there))
-		old := Hello{Version: Version, Oldest: OldestVersion, Cluster: testCluster, Node: nodeID(2), FarLinks: true}
-		testkit.NoError(t, writeBlock(there, nil, appendHelloReply(nil, nil, old)))
-		for range 3 * clockSamples {
-			testkit.NoError(t, there.SetDeadline(time.Now().Add(2*time.Second)))
-			kind, body, err := readFrame(there, nil, pingBodySize)
-			testkit.NoError(t, err)
-			testkit.Equal(t, "kind", kind, framePing)
-			testkit.Must(there.Write(appendFrame(nil, framePong, body...)))
-		}
 	})
 }

@@ -71,7 +71,7 @@ func (t *Transport) receiveSnapshot(r *snapshotReader, h Hello) (storage.RaftGro
 		return 0, err
 	}
 	defer func() { <-t.snapshotTurn }()
-	if h.SnapshotTurns && !r.follows {
+	if !r.follows {
 		if err := r.writeFrame(frameSnapTurn, nil); err != nil {
 			return 0, err
 		}

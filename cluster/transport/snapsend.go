@@ -107,10 +107,8 @@ func (p *peer) trySnapshot(j snapshotJob) error {
 	}
 	w := newSnapshotWriter(p, dialled.conn, nil)
 	defer w.close()
-	if dialled.hello.SnapshotTurns { // an older build waits for the turn after it has read the header
-		if err := w.awaitTurn(); err != nil {
-			return err
-		}
+	if err := w.awaitTurn(); err != nil {
+		return err
 	}
 	return w.finalError(w.sendJob(j))
 }

@@ -66,8 +66,8 @@ func probeNodes(ctx context.Context, addr string) ([]string, error) {
 	return found, nil
 }
 
-// localNode is a node on this machine. cluster is its cluster's id, or "" if that is unknown, as
-// with an older build. name is the cluster's name.
+// localNode is a node on this machine. cluster is its cluster's id, or "" if that is unknown.
+// name is the cluster's name.
 type localNode struct{ addr, cluster, name, dir string }
 
 // sameCluster compares two nodes' cluster ids, or their cluster names if an id is unknown.

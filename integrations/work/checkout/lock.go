@@ -27,7 +27,7 @@ var errLockLost = errors.New("this worker was frozen, and another one has taken 
 // fileLock is an exclusive lock for a folder, which need not exist. The lock is held on a file next to the folder.
 //
 // A frozen process keeps its locks, but a time limit would also stop a long fetch. So the holder writes a random text to the file as
-// a heartbeat. If the text stops changing, a waiting worker replaces the file. Older releases leave the file empty, and keep their locks.
+// a heartbeat. If the text stops changing, a waiting worker replaces the file.
 type fileLock struct{ file *os.File }
 
 // lock waits for a folder's lock until ctx ends. It takes the lock from a frozen holder.
@@ -89,7 +89,7 @@ func (l *fileLock) during(ctx context.Context, f func(context.Context) error) er
 }
 
 func (l *fileLock) release() {
-	_ = l.file.Truncate(0) // the next holder may be of an older release
+	_ = l.file.Truncate(0) // so that a waiting worker does not take the last heartbeat for that of a frozen holder
 	_ = l.file.Close()
 }
 

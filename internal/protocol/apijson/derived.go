@@ -91,7 +91,7 @@ func SelectsAll(q DeadLetterFilter) bool {
 	return q.GetRepoId() == "" && q.GetSequence() == 0 && q.GetReason() == "" && q.GetSince() == nil && q.GetUntil() == nil && !HasNewConditions(q)
 }
 
-// HasNewConditions reports whether a request filters by error group, error text or a list of dead letters. Older nodes ignore these fields.
+// HasNewConditions reports whether a request filters by error group, error text or a list of dead letters.
 func HasNewConditions(q DeadLetterConditions) bool {
 	x, ok := q.(DeadLetterFilter)
 	return q.GetErrorGroup() != "" || q.GetErrorText() != "" || ok && len(x.GetLetters()) > 0

@@ -16,7 +16,7 @@ const (
 	maxNamedNodes = 3
 )
 
-// SafeToUpdate evaluates a cluster's description, which may come from an older node.
+// SafeToUpdate evaluates a cluster's description.
 func SafeToUpdate(r *waystationv1.DescribeClusterResponse) *waystationv1.UpdateSafety {
 	var reasons []string
 	for _, n := range r.GetNodes() {

@@ -50,8 +50,7 @@ func DialOptions(name string) []grpc.DialOption {
 // connection adds the namespace to the calls of one connection.
 type connection struct {
 	name string
-	// confirmed has the names that the node has confirmed. That is final, because a cluster with a
-	// namespace admits no older node.
+	// confirmed has the names that the node has confirmed. A proxy that strips the metadata would send all calls to the default namespace.
 	confirmed sync.Map
 }
 
@@ -102,16 +101,16 @@ func confirm(ctx context.Context, cc *grpc.ClientConn, name string) error {
 	switch {
 	case slices.Contains(header.Get(namespace.MetadataKey), name):
 		return nil
-	case err != nil && status.Code(err) != codes.Unimplemented:
+	case err != nil:
 		return err
 	}
-	return tooOld(name)
+	return unconfirmed(name)
 }
 
-// tooOld returns the error for a node that has ignored the namespace.
-func tooOld(name string) error {
-	message := fmt.Sprintf("the node does not confirm the namespace %q, so nothing was sent: update all nodes to a version with namespaces, "+
-		"and let a proxy pass the metadata %s in both directions", name, namespace.MetadataKey)
+// unconfirmed returns the error for a node that has ignored the namespace.
+func unconfirmed(name string) error {
+	message := fmt.Sprintf("the node does not confirm the namespace %q, so nothing was sent: "+
+		"let a proxy pass the metadata %s in both directions", name, namespace.MetadataKey)
 	st := status.New(codes.NotFound, Field+": "+message)
 	if detailed, err := st.WithDetails(&waystationv1.Error{Code: "NOT_FOUND", Field: Field, Message: message}); err == nil {
 		st = detailed

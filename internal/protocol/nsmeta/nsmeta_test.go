@@ -69,8 +69,7 @@ func (n *fakeNode) dial(t *testing.T, name string) waystationv1.WaystationClient
 
 func TestNothingIsSentToANodeThatDoesNotConfirmTheNamespace(t *testing.T) {
 	for want, n := range map[string]*fakeNode{
-		"update all nodes":  {},
-		"does not confirm":  {refusal: status.Error(codes.Unimplemented, "no such call")},
+		"does not confirm":  {},
 		"no such namespace": {refusal: status.Error(codes.NotFound, "no such namespace")},
 	} {
 		c := n.dial(t, "shop")

@@ -19,7 +19,7 @@ import (
 const noteBackupTimeout = 3 * time.Second
 
 // lastBackup keeps the time of the cluster's last good backup, for a metric. The time is not
-// replicated state, which older versions could not apply. Each node has it in a file, and a node that
+// replicated state. Each node has it in a file, and a node that
 // was down keeps an older time until the next backup.
 type lastBackup struct {
 	admin     *Admin
@@ -53,7 +53,7 @@ func (l *lastBackup) RecordBackup(ctx context.Context, q *waystationv1.RecordBac
 		return l.NoteBackup(ctx, note)
 	}
 	_, failures := peers.Ask(limited, l.admin.Member.All(), peerv1.PeerClient.NoteBackup, own, note)
-	if err := failures[l.admin.Self]; err != nil { // other nodes' failures are ignored, because those nodes may be down or run an older version
+	if err := failures[l.admin.Self]; err != nil { // other nodes' failures are ignored, because those nodes may be down
 		return nil, refuse.OrUnavailable(err)
 	}
 	return &waystationv1.RecordBackupResponse{}, nil

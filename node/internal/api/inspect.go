@@ -76,8 +76,7 @@ func (c *Calls) searchRepository(ctx context.Context, text query.TextQuery) (*wa
 	return out, err
 }
 
-// shortenLookup applies q.Group and q.Preview to an encoded LookupPacketResponse. It runs on the leader, and again on
-// the node that the client has called, because an older leader ignores these fields.
+// shortenLookup applies q.Group and q.Preview to an encoded LookupPacketResponse.
 func shortenLookup(raw *codec.Raw, q *waystationv1.LookupPacketRequest) (*codec.Raw, error) {
 	if q.GetGroup() == "" && q.GetPreview() == 0 {
 		return raw, nil

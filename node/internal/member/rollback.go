@@ -38,7 +38,7 @@ type peerAcks struct {
 // onHello passes the acknowledgements in a peer's hello to the engine, or buffers them.
 func (m *Member) onHello(h transport.Hello) {
 	var known []replica.Acked
-	if h.Acked != "" { // older versions send none
+	if h.Acked != "" {
 		var err error
 		if known, err = cluster.ParseAcked([]byte(h.Acked)); err != nil {
 			m.log.Warn("unreadable message from a peer about what this node's replicas acknowledged: update the older build", "peer", h.Name, "err", err)

@@ -18,10 +18,7 @@ func (r *Router) forwardToStream(ctx context.Context, node string, q *peerv1.Sen
 		return api.ErrStreamEnded
 	}
 	err := r.invoke(ctx, leaderAddr{n.ID, n.PeerAddr}, peerv1.Peer_SendToStream_FullMethodName, q, &peerv1.SendToStreamResponse{})
-	switch {
-	case errors.Is(err, refusedOlderLeader): // the node has restarted with an older version that has no HTTP work streams
-		return api.ErrStreamEnded
-	case errors.Is(err, refusedUnsent), errors.Is(err, refusedNoAnswer):
+	if errors.Is(err, refusedUnsent) || errors.Is(err, refusedNoAnswer) {
 		return refusedStreamNode
 	}
 	return err

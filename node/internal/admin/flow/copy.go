@@ -31,7 +31,7 @@ func (t *Tracker) copyLoop(ctx context.Context) {
 	for cadence.Receive(ctx, t.lacking) {
 		others, copied := t.cfg.Others(), 0
 		for _, id := range others.IDs {
-			if err := t.copyFrom(ctx, others, id); err != nil { // for example, the node runs an older version
+			if err := t.copyFrom(ctx, others, id); err != nil {
 				t.cfg.Logger.Debug("copy the groups' histories", slog.Any("node", id), slog.Any("error", err))
 			} else if copied++; copied == copySources {
 				break

@@ -118,9 +118,7 @@ func merge(samples []*peerv1.Sample, step int64, partitions int) *waystationv1.F
 	led := 0
 	for _, s := range samples {
 		accepted, settled, refused, led = accepted+s.GetAccepted(), settled+s.GetSettled(), refused+s.GetRefused(), led+int(s.GetLed())
-		if done, failed = done+s.GetDone(), failed+s.GetFailed(); s.GetDone()+s.GetFailed() == 0 {
-			done += s.GetSettled() // a node with an older version does not tell the outcomes apart
-		}
+		done, failed = done+s.GetDone(), failed+s.GetFailed()
 		receipts, waits = receipts.Plus(s.GetReceipts()), waits.Plus(s.GetWaits())
 		p.OldestSeconds = max(p.OldestSeconds, rounded(float64(s.GetOldestAgeMs())/1000))
 		// Use the most optimistic counts. An isolated node reports, wrongly, that all other nodes are down and that no partition has a leader.

@@ -84,7 +84,7 @@ func (o *Overview) check(ctx context.Context) (_ *check, keep time.Duration) {
 
 	silent := missing(o.cfg.Member, x.answers)
 	if len(silent) > 0 {
-		c.unknown = append(c.unknown, "The disks, clocks and workers of these nodes are not checked, because the nodes do not answer or run an older version: "+strings.Join(silent, ", ")+".")
+		c.unknown = append(c.unknown, "The disks, clocks and workers of these nodes are not checked, because the nodes do not answer: "+strings.Join(silent, ", ")+".")
 	}
 	if n := len(x.unanswered); n > 0 {
 		c.incomplete = true

@@ -14,7 +14,7 @@ type links struct {
 	running []meta.Node
 }
 
-// surveyLinks marks a link as broken if a node reports no round-trip time to another running node. It skips old nodes, which report no times.
+// surveyLinks marks a link as broken if a node reports no round-trip time to another running node. It skips a node that has measured none yet.
 func (s *Survey) surveyLinks() links {
 	l := links{broken: map[[2]identity.NodeID]bool{}}
 	l.running = slices.DeleteFunc(slices.Clone(s.members), func(n meta.Node) bool { return s.Reports[n.ID] == nil })

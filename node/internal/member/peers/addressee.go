@@ -21,7 +21,7 @@ func withAddressee(node string) []grpc.DialOption {
 }
 
 // ForNode returns server options that refuse calls meant for another node with UNAVAILABLE. Calls
-// without an addressee are served; they come from joining nodes and from older versions.
+// without an addressee are served; they come from joining nodes.
 func ForNode(self string) []grpc.ServerOption {
 	check := func(ctx context.Context) error {
 		for _, node := range metadata.ValueFromIncomingContext(ctx, addresseeKey) {

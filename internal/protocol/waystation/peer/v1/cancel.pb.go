@@ -30,8 +30,7 @@ type CancelRequest struct {
 	OrSequence bool   `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	// Erase also removes the content from the replicated state.
 	Erase bool `protobuf:"varint,5,opt,name=erase,proto3" json:"erase,omitempty"`
-	// Group, if set, limits the cancellation to the group with this stored name. An older node would ignore this field, so
-	// the caller first checks that all nodes support it.
+	// Group, if set, limits the cancellation to the group with this stored name.
 	Group []byte `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
 	// Forgotten has the same meaning as in waystation.v1.ErasePacketRequest.
 	Forgotten bool `protobuf:"varint,7,opt,name=forgotten,proto3" json:"forgotten,omitempty"`

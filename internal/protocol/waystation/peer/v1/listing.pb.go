@@ -24,7 +24,7 @@ const (
 type CountGroupsRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace uint32                 `protobuf:"varint,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Group is the id of the only group to count; 0: all. Older nodes ignore it, and count all.
+	// Group is the id of the only group to count; 0: all.
 	Group         uint32 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

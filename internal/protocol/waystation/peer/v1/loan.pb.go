@@ -40,7 +40,7 @@ type BorrowRequest struct {
 	Queued bool     `protobuf:"varint,11,opt,name=queued,proto3" json:"queued,omitempty"`
 	Lacks  uint32   `protobuf:"varint,12,opt,name=lacks,proto3" json:"lacks,omitempty"`
 	Last   bool     `protobuf:"varint,13,opt,name=last,proto3" json:"last,omitempty"`
-	// Priority is the priority's rank plus 1. Older nodes send 0, which means normal priority.
+	// Priority is the priority's rank plus 1.
 	Priority  uint32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
 	More      bool   `protobuf:"varint,15,opt,name=more,proto3" json:"more,omitempty"`
 	Overdrawn bool   `protobuf:"varint,16,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`

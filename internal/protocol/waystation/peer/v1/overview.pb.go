@@ -513,7 +513,7 @@ type Sample struct {
 	NodesUp       uint32 `protobuf:"varint,10,opt,name=nodes_up,json=nodesUp,proto3" json:"nodes_up,omitempty"`
 	Leaderless    uint32 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`
 	LackingCopies uint32 `protobuf:"varint,12,opt,name=lacking_copies,json=lackingCopies,proto3" json:"lacking_copies,omitempty"`
-	// Done and failed count attempts. Both are 0 in the samples of a node with an older version.
+	// Done and failed count attempts.
 	Done          uint64 `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
 	Failed        uint64 `protobuf:"varint,14,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -454,7 +454,7 @@ type JoinRequest struct {
 	ClusterName string `protobuf:"bytes,2,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
 	// ClusterId is empty for a new data folder.
 	ClusterId []byte `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Replace asks the cluster to remove the member that has the node's name. Older versions ignore it.
+	// Replace asks the cluster to remove the member that has the node's name.
 	Replace bool `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"`
 	// AdminKeyProof shows that the node has the key of --admin-key-file. It is an HMAC of the node's id, and empty without that file.
 	AdminKeyProof []byte `protobuf:"bytes,5,opt,name=admin_key_proof,json=adminKeyProof,proto3" json:"admin_key_proof,omitempty"`
@@ -1586,7 +1586,7 @@ type GroupReport struct {
 	Terms   []byte `protobuf:"bytes,13,opt,name=terms,proto3" json:"terms,omitempty"`
 	TermsTo uint64 `protobuf:"varint,14,opt,name=terms_to,json=termsTo,proto3" json:"terms_to,omitempty"`
 	// Incoming and outgoing are the two voter sets of a joint configuration, and voters is their
-	// union. Both are empty in any other configuration, and in the report of an older node.
+	// union. Both are empty in any other configuration.
 	Incoming      []uint64 `protobuf:"varint,15,rep,packed,name=incoming,proto3" json:"incoming,omitempty"`
 	Outgoing      []uint64 `protobuf:"varint,16,rep,packed,name=outgoing,proto3" json:"outgoing,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1919,7 +1919,7 @@ type DeliverRequest struct {
 	Drain bool `protobuf:"varint,6,opt,name=drain,proto3" json:"drain,omitempty"`
 	// Release gives back all unsettled packets, because the worker will not run them.
 	Release bool `protobuf:"varint,7,opt,name=release,proto3" json:"release,omitempty"`
-	// Returns are as in waystation.v1.WorkRequest. They need feature level 6.
+	// Returns are as in waystation.v1.WorkRequest.
 	Returns []*v1.LeaseRef `protobuf:"bytes,8,rep,name=returns,proto3" json:"returns,omitempty"`
 	// RoomBytes is added to the room for deliveries, because the worker has taken that much.
 	RoomBytes uint64 `protobuf:"varint,9,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`

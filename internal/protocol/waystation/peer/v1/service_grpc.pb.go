@@ -145,7 +145,7 @@ type PeerClient interface {
 	// Export streams the state and payloads of a raft group that the callee leads.
 	Export(ctx context.Context, in *ExportRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportResponse], error)
 	// Cut runs the callee's part of an export of all partitions. An empty response ends the answer to each request. The end of the
-	// stream releases everything. It requires feature level 19.
+	// stream releases everything.
 	Cut(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CutRequest, ExportResponse], error)
 	// AwaitAccess returns once the callee enforces a revision of the access records.
 	AwaitAccess(ctx context.Context, in *AwaitAccessRequest, opts ...grpc.CallOption) (*AwaitAccessResponse, error)
@@ -910,7 +910,7 @@ type PeerServer interface {
 	// Export streams the state and payloads of a raft group that the callee leads.
 	Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error
 	// Cut runs the callee's part of an export of all partitions. An empty response ends the answer to each request. The end of the
-	// stream releases everything. It requires feature level 19.
+	// stream releases everything.
 	Cut(grpc.BidiStreamingServer[CutRequest, ExportResponse]) error
 	// AwaitAccess returns once the callee enforces a revision of the access records.
 	AwaitAccess(context.Context, *AwaitAccessRequest) (*AwaitAccessResponse, error)
