@@ -51,7 +51,7 @@ type node struct {
 	probing      bool
 	askedAt      time.Time     // when the last probe began
 	probedAt     time.Time     // when the last probe ended
-	answeredAt   time.Time     // when a call last got an answer, or the start time of the last probe that got an answer
+	answeredAt   time.Time     // the start time of the last probe that got an answer
 	active       bool          // true if a call has sent or received a message since the last probe began
 	waited       time.Duration // how long the current probe has been unanswered
 	waitingSince time.Time
@@ -101,7 +101,7 @@ func (n *node) onTick(now time.Time, limit time.Duration) (due bool) {
 	n.active = n.active || sent || heard
 	switch {
 	case heard:
-		n.answeredAt, n.waited, n.waitingSince = now, 0, now
+		n.waited, n.waitingSince = 0, now
 	case n.probing:
 		n.waited += tick
 	}
@@ -129,9 +129,7 @@ func (n *node) record(r probeResult, now time.Time) {
 		if n.samples++; n.samples == 1 || r.roundTrip < n.roundTrip {
 			n.roundTrip = r.roundTrip
 		}
-		if n.askedAt.After(n.answeredAt) {
-			n.answeredAt = n.askedAt
-		}
+		n.answeredAt = n.askedAt
 	}
 	n.state, n.probing, n.probedAt = r.state, false, now
 	if r.timedOut {
