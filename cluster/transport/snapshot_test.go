@@ -334,7 +334,7 @@ func TestSnapshotToTheDead(t *testing.T) {
 					c.Timeout = 300 * time.Millisecond
 				}
 			})
-			w.fakePeer(2, nil)
+			w.fakePeer(2, func(c net.Conn) { _, _ = c.Write(appendFrame(nil, frameSnapTurn, nil...)) })
 			writes := make(chan struct{}, 1<<20)
 			done := sendSnap(a, 2, func(w io.Writer) error {
 				for {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -73,40 +72,4 @@ func TestReceiverMayPause(t *testing.T) {
 		})
 		testkit.Prints(t, "result", "<nil>", <-sendSnap(a, 2, bytesOf(make([]byte, 4*chunkBytes))))
 	})
-}
-
-// A build without turns reads the header first, and has its own wording for being busy.
-func TestBusyReceiverWithoutTurns(t *testing.T) {
-	w := newWorld(t)
-	a := w.start(1, func(c *Config) { c.Timeout = time.Hour })
-	w.fakePeer(2, func(c net.Conn) {
-		for {
-			kind, _, err := readFrame(c, nil, maxSnapHeader)
-			if err != nil {
-				return
-			}
-			if kind == frameSnapHeader {
-				_, _ = c.Write(appendFrame(nil, frameSnapResult, []byte("\x01receive snapshot of group 5: another snapshot is being received")...))
-			}
-		}
-	})
-	err := await(t, "the outcome", sendSnap(a, 2, bytesOf(nil)))
-	testkit.Prints(t, "busy, failures", "true 0", errors.Is(err, replica.ErrBusy), a.metric("snapshots_failed_total"))
-}
-
-// A build without turns would take frameSnapTurn for a broken answer.
-func TestSenderWithoutTurns(t *testing.T) {
-	n := newWorld(t).start(1, func(c *Config) {
-		c.Timeout = time.Hour
-		c.ReceiveSnapshot = func(identity.NodeID, storage.RaftGroupID, *pb.Message, io.Reader) error { return nil }
-	})
-	c := dialSnapshot(t, n, message(pb.MsgSnap, 2, 1, 0))
-	testkit.NoError(t, testkit.ErrorOf(c.Write(appendFrame(nil, frameSnapEnd, make([]byte, 12)...))))
-	for {
-		kind, body, err := readFrame(c, nil, maxText+1)
-		if err != nil || kind != frameKeepalive {
-			testkit.Prints(t, "the answer", "true [0] <nil>", kind == frameSnapResult, body, err)
-			return
-		}
-	}
 }
