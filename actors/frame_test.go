@@ -74,6 +74,23 @@ func TestReceiptsOfResends(t *testing.T) {
 	})
 }
 
+// The source of a send deletes it after this answer, so no other refusal may look like it.
+func TestOnlyASendWhoseReceiptIsGoneCountsAsAcceptedEarlier(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		h.configure(func(c *repository.Config) { c.ProducerWindowItems = 1 })
+		send := func(sequence uint64) string {
+			return h.publish(wire.WithSendPosition(actorstest.PlainPacket("r", "x"), "source", 1, sequence))[0].code()
+		}
+		publish := func(sequence uint64) string {
+			return h.publish(actorstest.PositionedPacket("r", "p", 1, sequence, "x"))[0].code()
+		}
+		for sequence := range uint64(3) {
+			testkit.Equal(t, "first", []string{send(sequence + 1), publish(sequence + 1)}, []string{"OK", "OK"})
+		}
+		testkit.Equal(t, "again", []string{send(1), send(0), publish(1)}, []string{refuse.CodeAcceptedEarlier, refuse.CodeInvalidArgument, refuse.CodeInvalidArgument})
+	})
+}
+
 func TestPositionsCountBySpelling(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		for i, spelling := range []string{"", "a", "b", "", "a", "b"} {

@@ -68,11 +68,11 @@ var refusedWithoutCut = refuse.Invalid("group", "uses sends, so all partitions m
 func (a *Admin) Export(ctx context.Context, group uint32, send func(*waystationv1.ExportGroupResponse) error) error {
 	ctx = api.Forwarding(ctx, namespace.Default, access.FromContext(ctx).KeyID())
 	return a.Names.Wrap(a.Copies.Export(ctx, storage.RaftGroupID(group), func(r *waystationv1.ExportGroupResponse) error {
-		err := send(r)
-		if err == nil && r.GetHead().GetUsesSends() && group != backup.AllPartitions {
-			return refusedWithoutCut
+		needsCut := r.GetHead().GetUsesSends() && group != backup.AllPartitions
+		if err := send(r); err != nil || !needsCut {
+			return err
 		}
-		return err
+		return refusedWithoutCut
 	}))
 }
 

@@ -125,7 +125,7 @@ func (x *fakePeer) connects(boot uint64) (why error) {
 // joins tries to join under the claimed identity.
 func (x *fakePeer) joins(boot uint64) error {
 	_, err := x.peer(x.first).Join(x.t.Context(), &peerv1.JoinRequest{ClusterName: "waystation", ClusterId: x.of.cluster[:], Node: &peerv1.Node{
-		NodeId: x.of.id[:], Name: x.of.name, Boot: boot, Life: 1, PeerAddress: elsewhere + ":7403", Format: x.of.format, FeatureMin: 1, FeatureMax: 2,
+		NodeId: x.of.id[:], Name: x.of.name, Boot: boot, Life: 1, PeerAddress: elsewhere + ":7403", Format: x.of.format, FeatureMin: 1, FeatureMax: feature.Oldest,
 	}})
 	return err
 }

@@ -293,7 +293,7 @@ func TestFindingsOfNodesAlsoWithoutAMajority(t *testing.T) {
 		nodes[1].free.Store(1 << 40)
 		nodes[2].shutDown()
 		got := c.awaitFindings("node_down n3", "copies_missing")
-		wantParts(t, fmt.Sprint(got.Unknown), "older version: n3.")
+		wantParts(t, fmt.Sprint(got.Unknown), "do not answer: n3.")
 		nodes[1].shutDown()
 		advance(10 * time.Second)
 		got = c.awaitFindings("no_leader", "node_down n2", "node_down n3")

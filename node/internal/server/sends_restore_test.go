@@ -9,15 +9,38 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
+	"github.com/waystation/waystation/storage"
 )
 
-// exportEachAlone is the source of a command that knows no cuts, like that of 0.5.0.
+// exportEachAlone is the source of a backup without a cut, as the command of 0.5.0 took it from nodes of 0.6.0.
 func (f *fixture) exportEachAlone(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
-	return f.admin.Export(ctx, group, func(r *waystationv1.ExportGroupResponse) error {
+	return f.admin.Copies.Export(ctx, storage.RaftGroupID(group), func(r *waystationv1.ExportGroupResponse) error {
 		if head := r.GetHead(); head != nil {
 			head.UsesSends = false
 		}
 		return each(r)
+	})
+}
+
+func TestBackupWithoutACutIsRefusedOnceSendsAreUsed(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		c, source := team{fixture: f}, f.repoIn(0)
+		backUpWithoutCut := func() error {
+			_, err := backup.Write(f.ctx, t.TempDir(), func(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+				return f.admin.Export(ctx, group, func(r *waystationv1.ExportGroupResponse) error {
+					if head := r.GetHead(); head != nil {
+						head.UsesSends = false // the command of 0.5.0 does not know the field
+					}
+					return each(r)
+				})
+			}, func(backup.File) {})
+			return err
+		}
+		c.do("POST /v1/groups", fmt.Sprintf(`{"name":"source","repos":[%q]}`, source), nil)
+		c.send(source, 1)
+		testkit.NoError(t, backUpWithoutCut())
+		c.attempt("source", doneWithSends(f.repoIn(1), 1))
+		wantParts(t, fmt.Sprint(backUpWithoutCut()), "update the program that runs `backup`")
 	})
 }
 
