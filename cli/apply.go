@@ -37,9 +37,6 @@ func runApply(ctx context.Context, cmd *command.Invocation) error {
 		return explainFaults(err)
 	}
 	ctx = command.WithNamespace(ctx, "")
-	if err := requireLevel(ctx, cmd); err != nil {
-		return err
-	}
 	plan, err := apply.NewPlan(ctx, waystationv1.NewWaystationClient(applyConn{cmd.Node}), wanted)
 	if err != nil {
 		return explainFaults(err)

@@ -22,7 +22,7 @@ func runCancel(ctx context.Context, cmd *command.Invocation) error {
 		return command.Usagef("cancel: --group has no value: give one, or leave it out")
 	}
 	if *chain || *group != "" {
-		if err := requireLevel(ctx, cmd); err != nil {
+		if err := command.CheckLevel(ctx, cmd.Node); err != nil {
 			return err
 		}
 	}

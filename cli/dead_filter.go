@@ -47,7 +47,7 @@ func deadConditionFlags(ctx context.Context, cmd *command.Invocation) (apply fun
 			return err
 		}
 		if apijson.HasNewConditions(q) || apijson.HasNewConditions(req) {
-			if err := requireLevel(ctx, cmd); err != nil {
+			if err := command.CheckLevel(ctx, cmd.Node); err != nil {
 				return err
 			}
 		}

@@ -45,7 +45,7 @@ func runGroupPut(ctx context.Context, cmd *command.Invocation) error {
 	}
 	given, err := settings()
 	if err == nil && proto.Size(given) > 0 {
-		err = requireLevel(ctx, cmd)
+		err = command.CheckLevel(ctx, cmd.Node)
 	}
 	if err != nil {
 		return err

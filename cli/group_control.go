@@ -21,7 +21,7 @@ func runGroupPause(ctx context.Context, cmd *command.Invocation) error {
 	if err := parseGroupArgs(cmd, "[flags]"); err != nil {
 		return err
 	}
-	if err := requireLevel(ctx, cmd); err != nil {
+	if err := command.CheckLevel(ctx, cmd.Node); err != nil {
 		return err
 	}
 	group, paused := cmd.Arg(0), cmd.Name() == "group pause"

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -35,18 +34,6 @@ func runUpgrade(ctx context.Context, cmd *command.Invocation) error {
 		return command.AsFailure(err)
 	}
 	return cmd.Printf(resp, "the cluster is at feature level %d\n", resp.GetFeatureLevel())
-}
-
-// requireLevel refuses a cluster that is too old for this program. Call it before a change whose fields such a cluster would silently ignore.
-func requireLevel(ctx context.Context, cmd *command.Invocation) error {
-	r, err := cmd.Node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-	if err != nil || r.GetClusterId() == "" { // a node that is starting reports no level, and makes no change
-		return err
-	}
-	if err := feature.CheckCluster(r.GetFeatureLevel()); err != nil {
-		return fmt.Errorf("%s: nothing was changed: %w", cmd.Name(), err)
-	}
-	return nil
 }
 
 // runsThisRelease compares the first two numbers of the versions, because a correction adds no feature level.

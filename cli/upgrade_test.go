@@ -23,8 +23,12 @@ func TestClusterBelowTheLowestLevelIsNotChanged(t *testing.T) {
 		"dead discard --group g --yes --error-text x", "dead discard --group g --yes --letter r:1",
 	} {
 		n := fakenode.Start(t)
-		n.Script(0, `DescribeCluster cluster_id:"c" feature_level:18 supported_feature_level:19`)
+		reads := []string{`DescribeCluster cluster_id:"c" feature_level:18 supported_feature_level:19`}
+		if text == "apply -f -" { // a token may need one of these namespaces for its further calls
+			reads = append([]string{"ListNamespaces"}, reads...)
+		}
+		n.Script(0, reads...)
 		line(t, "namespaces: {team: {}}", text+" --addr "+n.Addr).says(t, exitFailure, "nothing was changed", "has feature level 18", "upgrade --yes")
-		testkit.Equal(t, text, len(n.Requests()), 1)
+		testkit.Equal(t, text, len(n.Requests()), len(reads))
 	}
 }

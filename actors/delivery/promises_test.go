@@ -38,7 +38,6 @@ type promiseChecker struct {
 	within  map[string]repository.Seq // the last number handed out under the token
 	workers []*checkedWorker
 	holding bool // a partition commits nothing
-
 }
 
 // checkedWorker is a worker with its unsettled deliveries.

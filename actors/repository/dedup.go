@@ -64,11 +64,6 @@ func (m *Machine) bucketPrefix(table byte, id uint32) []byte {
 	return record.AppendU32(state.CloneKey(m.state.Keys.Table(table)), id)
 }
 
-func (m *Machine) currentBucket() uint32 {
-	m.rollBuckets()
-	return m.state.Buckets[len(m.state.Buckets)-1].ID
-}
-
 // rememberID records an id in the same batch as its packet.
 func (m *Machine) rememberID(repo string, id []byte, x record.ID) {
 	if invariant.Broken(invariant.DedupApart) {

@@ -94,6 +94,9 @@ func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File)
 	}
 	p.plan.home = homeAmong(existing, f)
 	ctx = nsmeta.NewContext(ctx, p.plan.home)
+	if err := command.CheckLevel(ctx, client); err != nil {
+		return nil, err
+	}
 	if f.zones != nil { // zones come first, so that a missing permission stops the plan before any change
 		if err := p.compareZones(ctx, f.zones); err != nil {
 			return nil, err

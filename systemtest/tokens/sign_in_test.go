@@ -191,6 +191,7 @@ func TestTerminalSignsInRenewsAndSignsOut(t *testing.T) {
 	has(t, x.run("group delete g --yes"), "the token of "+x.name+":ada@example.com", "exit 1")
 	has(t, x.run("status --addr "+strings.Replace(x.admin.GRPC, "127.0.0.1", "localhost", 1)), "requires a key")
 	has(t, x.run("send --repo boxed --outbox box"), "exit 0")
+	defer x.run("outbox stop box") // its sender would still write while the folder is deleted
 	has(t, x.run("outbox flush box"), "exit 0")
 	has(t, x.root("repo boxed --namespace %s", x.name), "boxed")
 	before := x.run("login --print")
@@ -218,6 +219,7 @@ func TestOutboxKeepsItsNamespaceWhenThePersonMoves(t *testing.T) {
 	has(t, x.login("")+x.run("outbox set box"), "exit 0", "namespace "+x.name)
 	x.issuer.SetPerson(claims{"iat": 1, "groups": "moved"}, 40*time.Second)
 	has(t, x.run("send --repo boxed --outbox box"), "exit 0")
+	defer x.run("outbox stop box") // its sender would still write while the folder is deleted
 	testkit.Until(t, time.Minute, time.Second, "a refusal", func() bool { return strings.Contains(x.run("outbox box"), "no rule in this namespace") })
 	x.issuer.SetPerson(claims{"groups": []string{"moved", "viewers"}}, time.Hour)
 	has(t, x.login("")+x.run("outbox flush box"), "exit 0")

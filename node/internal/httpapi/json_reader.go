@@ -218,7 +218,7 @@ func (r *jsonReader) independentElement(visit func()) *refuse.Refusal {
 		r.skipToken()
 	}
 	if r.err != nil { // a syntax error fails the whole request
-		return nil
+		fault = nil
 	}
 	return fault
 }

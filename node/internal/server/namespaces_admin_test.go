@@ -27,12 +27,6 @@ func (f *fixture) addNamespace(name string) context.Context {
 	return metadata.AppendToOutgoingContext(f.ctx, namespace.Header, name)
 }
 
-func (f *fixture) setNamespace(name, fields string) error {
-	s := &waystationv1.NamespaceSettings{}
-	testkit.NoError(f.t, protojson.Unmarshal([]byte("{"+fields+"}"), s))
-	return testkit.ErrorOf(f.rpc.UpdateNamespace(f.ctx, &waystationv1.UpdateNamespaceRequest{Name: name, Settings: s}))
-}
-
 // recordNamespace writes a namespace with a group into meta alone.
 func (f *fixture) recordNamespace(name string) meta.Namespace {
 	f.t.Helper()
