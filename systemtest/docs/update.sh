@@ -199,6 +199,7 @@ way_back open
 way_back closed
 [ "$("$new" group list --namespace acme | wc -l)" = 1 ] || fail "groups are in another namespace than default"
 echo "-- a backlog that has left the log, by both builds' backups"
+"$new" backup "$work/first-backup" > /dev/null # a replica detaches entries only after its first spill
 for n in $(seq 41 80); do echo "packet $n"; done | split -l 1 - "$work/packet-z"
 "$new" send --repo update/waits "$work"/packet-z* > /dev/null
 "$new" backup "$work/new-backup" > /dev/null
