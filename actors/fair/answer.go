@@ -7,8 +7,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Answer is a node's answer to a Round, while it is being put together. It has the claims from before the tallies are read, because a
-// claim ends only after its grant is in the tally.
+// Answer is a node's answer to a Round, while it is being built. It copies the claims first and reads the tallies afterwards. A
+// claim ends only once its grant is in the tally, so in this order no grant is missed.
 type Answer struct {
 	q      *peerv1.TenantUseRequest
 	out    *peerv1.TenantUseResponse
@@ -25,8 +25,8 @@ func (s *Scheduler) BeginAnswer(q *peerv1.TenantUseRequest, partitions []uint32,
 			continue
 		}
 		for _, c := range s.gate.claims[string(tenant)] {
-			if (c.announced || c.isParked()) && (!own || !c.judged) && slices.Contains(partitions, uint32(c.w.partition)) {
-				y := c.at(now)
+			if (c.announced || c.isParked()) && (!own || !c.inRound) && slices.Contains(partitions, uint32(c.w.partition)) {
+				y := c.toTenantClaim(now)
 				if c.announced {
 					y.Urgency = Announced
 				}
@@ -41,7 +41,7 @@ func (s *Scheduler) BeginAnswer(q *peerv1.TenantUseRequest, partitions []uint32,
 		s.gate.recheckTenant(string(q.GetChanged()[i]), now)
 	}
 	if s != nil {
-		s.takeNotice(q.GetNotice())
+		s.receiveNotice(q.GetNotice())
 	}
 	return a
 }

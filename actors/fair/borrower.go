@@ -7,55 +7,54 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Borrower obtains a partition's share of a group's cluster-wide limits, during one term. One partition, the group's "home",
-// divides the limits and lends the shares.
+// Borrower obtains a partition's share of a group's limits from the home, during one term.
 //
 // How a limited group gets a packet:
 //
 //  1. A Grant reserves a part of the share. If the partition has borrowed enough, the remaining steps are skipped.
-//  2. Otherwise the lane waits, and the window is blocked: it shows no lanes, so the workers sleep. If it is another
+//  2. Otherwise the lane waits, and the window is blocked: no lane can be picked, so the workers sleep. If it is another
 //     priority's or tenant's turn, another lane replaces the waiting lane (borrower_turns.go).
 //  3. If the lane's tenant has room (screen.go), a request goes to the home's Lender. The call stays open until the answer changes.
 //  4. The Lender lowers the amount that the other partitions may keep, so they return their unused share. It then lends that
 //     share, and answers.
-//  5. The Borrower has the loan applied, and opens the window. The lane that waited is picked first.
+//  5. The Borrower proposes the loan. Once it is applied, the window is unblocked. The lane that waited is picked first.
 //
 // Every step is derived from the applied state. So after a lost message or a change of leader, the next step repairs the loan.
 type Borrower struct {
 	group   repository.GroupID
 	replica Replica
 	window  *Window // nil while the group has no worker on this node
-	book    *ledger
+	ledger  *ledger
 
-	waitSince time.Duration // when the waiting lane began to wait
-	held      bool          // during a group hold no share is requested, and the home sends no verdict
-	ready     bool          // a lane would be ready without the limits
-	spread    repository.Hold
+	waitSince     time.Duration // when the waiting lane began to wait
+	held          bool          // the group is held, so no share is requested and no answer is expected
+	hasReadyLanes bool          // a lane would be ready without the limits
+	spreadHold    repository.Hold
 
 	// A step may be interrupted by a read, by a Round, or by a pause.
-	reading     *borrowerRead
+	reading     *headRead
 	awaitsRound bool
 	pausedUntil time.Duration
 
-	chosen    bool // the waiting lane was chosen without a look at its packet
-	checked   waitingLane
-	checkedAt time.Duration
-	head      Head  // of the checked lane; zero once it is screened
-	trialMs   int64 // the end of the last hold for which a trial was chosen
+	headUnread bool // the waiting lane was chosen, but its first packet is not read yet
+	checked    laneWait
+	checkedAt  time.Duration
+	head       Head  // the checked lane's first packet; zero once its screening has begun
+	trialMs    int64 // the end of the last hold for which a trial was chosen
 
 	call     homeCall
 	mustCall bool // the home may not know the loan's current state
 }
 
-// waitingLane identifies one lane's wait for share.
-type waitingLane struct {
+// laneWait identifies one lane's wait for share.
+type laneWait struct {
 	ticket uint64
 	repo   string
 }
 
-// borrowerRead receives the result of Step.Read, which is the waiting lane's packet.
-type borrowerRead struct {
-	lane waitingLane
+// headRead receives the result of Step.Read, which is the waiting lane's packet.
+type headRead struct {
+	lane laneWait
 	head Head
 }
 
@@ -66,7 +65,7 @@ type homeCall struct {
 	made, open bool
 	answered   bool
 	unapplied  *ShareAnswer // an answer whose loan must be applied first
-	answer     *ShareAnswer // one that the ledger has yet to get
+	answer     *ShareAnswer // an answer that the next step passes to the ledger
 }
 
 const (
@@ -77,20 +76,19 @@ const (
 	// repeatDelay is the minimum time between two identical requests. A request is repeated after an error, and also while only one of the
 	// two partitions has applied new settings.
 	repeatDelay = 50 * time.Millisecond
-	// retryDelay follows a command that has failed.
+	// retryDelay is the pause after a command has failed.
 	retryDelay = 100 * time.Millisecond
-	// verdictWait limits how long workers keep credit for waiting lanes while the Lender's answer is outstanding.
-	verdictWait = time.Second
-	// recheckHead is how often the waiting lane's first packet is read again, because it may have been cancelled.
-	recheckHead = time.Second
-	// placeKept is how long a group without a worker keeps its place in a shared limit's queue. It covers a restart, and the time between
-	// two pulls.
-	placeKept = 15 * time.Second
+	// homeAnswerWait is how long a blocked window counts as undecided while the home has not answered. See Window.IsUndecided.
+	homeAnswerWait = time.Second
+	// rereadHeadEvery is how often the waiting lane's first packet is read again, because it may have been cancelled.
+	rereadHeadEvery = time.Second
+	// keepPlace is how long a group without workers keeps its place in a shared limit's queue: enough for a restart, or between two pulls.
+	keepPlace = 15 * time.Second
 )
 
 // NewBorrower returns the Borrower of a group in a partition. Attach it to the partition's Window whenever there is one.
 func NewBorrower(id repository.GroupID, replica Replica, now Time) *Borrower {
-	return &Borrower{group: id, replica: replica, book: newLedger(now.Mono)}
+	return &Borrower{group: id, replica: replica, ledger: newLedger(now.Mono)}
 }
 
 // Workers describes a group's workers on this node.
@@ -113,7 +111,7 @@ type Step struct {
 	Rest bool
 	// Wait is the time until the next step, unless there is an event: an answer, a change of the settings, the end of a lease, or Effects.Step.
 	Wait time.Duration
-	// Spread is set if a hold must be sent to all other partitions, for as long as Spreads says so.
+	// Spread is a hold that must be sent to all other partitions. Keep trying while Spreads returns true.
 	Spread repository.Hold
 }
 
@@ -131,71 +129,74 @@ func (b *Borrower) Next(st *State, workers Workers, now Time) (step Step) {
 	read := b.reading
 	b.reading = nil
 	if read == nil {
-		b.choose(&st.Allowance, workers, now)
+		b.chooseLane(&st.Allowance, workers, now)
 	} else {
-		b.takeHead(read, now)
-		if c := b.book.waiting; c.Repo != "" && uint64(c.Cost) != b.book.costs[c.Priority] { // the turn depends on the cost
-			b.choose(&st.Allowance, workers, now)
+		b.endHeadRead(read, now)
+		if c := b.ledger.waiting; c.Repo != "" && uint64(c.Cost) != b.ledger.costs[c.Priority] { // the turn depends on the cost
+			b.chooseLane(&st.Allowance, workers, now)
 		}
 	}
-	if step.Read = b.checkWaiting(now); step.Read == nil {
+	if step.Read = b.beginHeadRead(now); step.Read == nil {
 		step = b.plan(st, now)
 	}
 	if b.window != nil {
-		b.window.followBorrower(now)
+		b.window.updateBlocked(now)
 	}
-	if h := st.Loan.Hold; h.Resumes > b.spread.Resumes || st.Held && (h.Epoch != b.spread.Epoch || h.UntilMs > b.spread.UntilMs) {
-		step.Spread, b.spread = h, h
+	if h := st.Loan.Hold; h.Resumes > b.spreadHold.Resumes || st.Held && (h.Epoch != b.spreadHold.Epoch || h.UntilMs > b.spreadHold.UntilMs) {
+		step.Spread, b.spreadHold = h, h
 	}
 	return step
 }
 
-// choose chooses the lane that goes first when the limits allow a grant. A lane that no connected worker can take loses that place. So do
-// all lanes of a group that could not use its turn at a shared limit.
-func (b *Borrower) choose(a *repository.Allowance, workers Workers, now Time) {
+// chooseLane chooses the lane that goes first when the limits allow a grant. A lane loses that place if no connected worker can
+// take it. Under a shared limit, it also loses the place if its group is paused, or has had no worker for longer than keepPlace.
+func (b *Borrower) chooseLane(a *repository.Allowance, workers Workers, now Time) {
 	var fronts Fronts
 	if b.call.answer != nil {
 		fronts.Named = b.call.answer.Tenant
 	}
 	w, hasWorker := b.window, func(string) bool { return true }
-	switch b.ready = false; {
-	case a.Pool.Shared != 0 && (workers.AbsentFor > placeKept || w != nil && w.s.cfg.Paused):
+	b.hasReadyLanes = false
+	switch {
+	case a.Pool.Shared != 0 && (workers.AbsentFor > keepPlace || w != nil && w.s.cfg.Paused):
 		hasWorker = func(string) bool { return false }
 	case w != nil && !w.s.cfg.Paused:
-		b.book.turns.lead = math.Mod(float64(w.partition)*math.Phi, 1) // the golden ratio spreads any number of partitions evenly
+		b.ledger.turns.stagger = math.Mod(float64(w.partition)*math.Phi, 1) // the golden ratio spreads any number of partitions evenly
 		fronts.Split, hasWorker = w.s.splits(), w.s.hasWorkerFor(workers)
 		for r := range repository.Priority(repository.Priorities) {
 			if fronts.Repos[r], fronts.Lanes[r] = w.First(r, hasWorker), w.Ready(r); w.HasTenants() {
 				fronts.Tenants[r] = w.TenantFronts(r, hasWorker)
 			}
 		}
-		b.ready = w.blocked || len(w.variant.names) > 0 || fronts.Repos != [repository.Priorities]string{}
+		b.hasReadyLanes = w.blocked || len(w.variant.repos) > 0 || fronts.Repos != [repository.Priorities]string{}
 	}
-	waiting := b.book.waiting.Repo
-	for _, repo := range []string{waiting, b.book.served.Repo} {
+	waiting := b.ledger.waiting.Repo
+	for _, repo := range []string{waiting, b.ledger.served.Repo} {
 		if !hasWorker(repo) {
-			b.book.Withdraw(repo)
+			b.ledger.Withdraw(repo)
 		}
 	}
-	if b.book.Choose(a, fronts, now.Mono) {
-		if b.chosen = true; waiting == "" {
+	if b.ledger.Choose(a, fronts, now.Mono) {
+		b.headUnread = true
+		if waiting == "" {
 			b.waitSince = now.Mono
 		}
 	}
 }
 
-// hasWorkerFor returns a function that refuses the lanes of a variant without workers, or the ordinary lanes if only the variant has workers.
+// hasWorkerFor returns a filter for lanes. If only one kind of worker is connected, stable or variant, it refuses the other kind's lanes.
 func (s *Scheduler) hasWorkerFor(workers Workers) func(repo string) bool {
 	all := workers.Stable == workers.Variant || !s.splits()
 	return func(repo string) bool { return all || s.routes(repo) == workers.Variant }
 }
 
-// checkWaiting returns the read of the waiting lane's first packet, if that is due.
-func (b *Borrower) checkWaiting(now Time) func() {
-	c := b.book.waiting
-	x := borrowerRead{lane: waitingLane{b.book.ticket, c.Repo}}
+// beginHeadRead returns a function that reads the waiting lane's first packet, or nil if no read is due. The next step uses the result.
+func (b *Borrower) beginHeadRead(now Time) func() {
+	c := b.ledger.waiting
+	x := headRead{lane: laneWait{b.ledger.ticket, c.Repo}}
 	unscreened := x.lane != b.checked && b.window != nil && len(b.window.s.cfg.TenantLimits) > 0
-	if b.chosen = b.chosen && c.Repo != ""; c.Repo == "" || !b.chosen && !unscreened && now.Mono < max(b.checkedAt, b.waitSince)+recheckHead {
+	b.headUnread = b.headUnread && c.Repo != ""
+	if c.Repo == "" || !b.headUnread && !unscreened && now.Mono < max(b.checkedAt, b.waitSince)+rereadHeadEvery {
 		return nil
 	}
 	read := new(x)
@@ -207,41 +208,41 @@ func (b *Borrower) checkWaiting(now Time) func() {
 	}
 }
 
-// takeHead updates the waiting lane's cost. The lane stops waiting if its packet was removed or costs more than the whole budget, or if its
-// tenant is paused or held.
-func (b *Borrower) takeHead(x *borrowerRead, now Time) {
+// endHeadRead updates the waiting lane's cost. The lane stops waiting if its packet was removed or costs more than the whole budget, or if
+// its tenant is paused or held.
+func (b *Borrower) endHeadRead(x *headRead, now Time) {
 	switch {
-	case x.head.Seq != 0 && !x.head.overBudget && !x.head.stopped: // only a step replaces the waiting lane
-		b.book.waiting.Cost = max(x.head.Cost, 1)
-	case b.chosen:
-		b.book.Pass(x.lane.repo)
+	case x.head.Seq != 0 && !x.head.overBudget && !x.head.stopped: // the lane is still the same, because only Next replaces it
+		b.ledger.waiting.Cost = max(x.head.Cost, 1)
+	case b.headUnread:
+		b.ledger.Pass(x.lane.repo)
 	default:
-		b.book.Withdraw(x.lane.repo)
+		b.ledger.Withdraw(x.lane.repo)
 	}
-	b.chosen, b.checked, b.checkedAt, b.head = false, x.lane, now.Mono, x.head
+	b.headUnread, b.checked, b.checkedAt, b.head = false, x.lane, now.Mono, x.head
 }
 
 func (b *Borrower) plan(st *State, now Time) (step Step) {
 	a := &st.Allowance
 	if x := b.call.answer; x != nil {
 		b.call.answer = nil
-		b.book.Answered(a, &b.call.sent, x)
+		b.ledger.Answered(a, &b.call.sent, x)
 	}
 	b.held = a.Held
-	b.book.Serve(a, now.Mono)
-	if keep, due := b.book.GiveBack(a, b.ready, now.Mono); due {
+	b.ledger.Serve(a, now.Mono)
+	if keep, due := b.ledger.GiveBack(a, b.hasReadyLanes, now.Mono); due {
 		return Step{Propose: &repository.Borrow{Group: b.group, Loan: a.Loan, Keep: keep}}
 	}
-	q := b.book.Request(a)
-	if q.Ticket != 0 && b.needsRound(a.Loan.Hold, now) {
+	q := b.ledger.Request(a)
+	if q.Ticket != 0 && b.requestRound(a.Loan.Hold, now) {
 		return Step{Wait: keepIdle}
 	}
 	_, exists := st.view.GroupByID(b.group)
-	step.Wait = b.book.NextCheck(a, now.Ms)
+	step.Wait = b.ledger.NextCheck(a, now.Ms)
 	b.mustCall = exists && (b.mustCall || !q.Last)
 	c := &b.call
 	switch acknowledged := c.answered && c.sent.Last && c.sent.Loan == q.Loan; {
-	case q.Last && b.book.waiting.Repo == "" && (!b.mustCall || acknowledged):
+	case q.Last && b.ledger.waiting.Repo == "" && (!b.mustCall || acknowledged):
 		step.Rest, b.mustCall, b.call = true, false, homeCall{}
 	case q != c.sent || !c.made || !c.open && now.Mono >= c.sentAt+repeatDelay:
 		b.call, step.Send = homeCall{sent: q, sentAt: now.Mono, made: true, open: true}, new(q)
@@ -251,15 +252,16 @@ func (b *Borrower) plan(st *State, now Time) (step Step) {
 	return step
 }
 
-// needsRound reports whether a Round must precede the request for the waiting lane: to choose the trial after a hold, or to screen the lane.
-func (b *Borrower) needsRound(h repository.Hold, now Time) bool {
+// requestRound asks for a Round if the home must not be asked before one, and reports whether it did. The round chooses the trial
+// after a hold, or screens the waiting lane's tenant.
+func (b *Borrower) requestRound(h repository.Hold, now Time) bool {
 	switch w := b.window; {
 	case w == nil:
 		return false
 	case h.Trials() == 1 && h.UntilMs != b.trialMs:
 		b.trialMs, b.awaitsRound = h.UntilMs, true
 		w.s.trials.borrowers, w.s.gate.due = append(w.s.trials.borrowers, b), true
-	case hasLimits(w.s.cfg, b.head.tenant) && b.checked == waitingLane{b.book.ticket, b.book.waiting.Repo}:
+	case hasLimits(w.s.cfg, b.head.tenant) && b.checked == laneWait{b.ledger.ticket, b.ledger.waiting.Repo}:
 		w.s.gate.screenWaiting(b, now)
 		b.head = Head{}
 	default:
@@ -268,7 +270,7 @@ func (b *Borrower) needsRound(h repository.Hold, now Time) bool {
 	return true
 }
 
-// Receive takes the answer to the open call, or nil if the call has failed.
+// Receive records the answer to the open call, or nil if the call has failed.
 func (b *Borrower) Receive(x *ShareAnswer) {
 	c := &b.call
 	if c.open = false; x != nil && HasNews(&x.Loan, &c.sent.Loan) {
@@ -281,9 +283,10 @@ func (b *Borrower) Receive(x *ShareAnswer) {
 // Proposed records whether Step.Propose was applied.
 func (b *Borrower) Proposed(applied bool, now Time) {
 	c := &b.call
-	if c.unapplied == nil { // it has returned share
-		b.book.GaveBack()
-		if b.mustCall = true; b.book.unused > maxUnusedLoans {
+	if c.unapplied == nil { // the command was a return of share
+		b.ledger.GaveBack()
+		b.mustCall = true
+		if b.ledger.unusedLoans > maxUnusedLoans {
 			b.pausedUntil = now.Mono + repeatDelay
 		}
 	} else if applied {
@@ -294,8 +297,8 @@ func (b *Borrower) Proposed(applied bool, now Time) {
 	}
 }
 
-// Notified takes a hold from another partition, or the zero Hold from the home's audit. It returns the command to propose before the
-// next step, or nil.
+// Notified handles a hold from another partition. The zero Hold means that the home's audit asks for a call. Notified returns the
+// command to propose before the next step, or nil.
 func (b *Borrower) Notified(st *State, h repository.Hold) *repository.Borrow {
 	loan := repository.Loan{Hold: h}
 	if b.mustCall = true; !HasNews(&loan, &st.Loan) {
@@ -307,13 +310,13 @@ func (b *Borrower) Notified(st *State, h repository.Hold) *repository.Borrow {
 
 // noteSpread records that another partition is already sending this hold to all others.
 func (b *Borrower) noteSpread(h repository.Hold) {
-	if h.Follows(b.spread) || h.Epoch == b.spread.Epoch && h.UntilMs > b.spread.UntilMs {
-		b.spread = h
+	if h.Follows(b.spreadHold) || h.Epoch == b.spreadHold.Epoch && h.UntilMs > b.spreadHold.UntilMs {
+		b.spreadHold = h
 	}
 }
 
 // Spreads reports whether a hold from Step.Spread has neither expired nor been replaced. A new leader sends the hold again,
 // because the previous leader may not have finished.
 func (b *Borrower) Spreads(h repository.Hold, now Time) bool {
-	return b.spread == h && now.Ms < h.UntilMs
+	return b.spreadHold == h && now.Ms < h.UntilMs
 }

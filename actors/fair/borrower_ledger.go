@@ -9,53 +9,53 @@ import (
 const (
 	// recentPeriod is the period over which a ledger measures how much of the group's limits its partition uses.
 	recentPeriod = 100 * time.Millisecond
-	// After its last grant, a partition keeps its unused loan for the time keepIdle, so that the next packet needs no new loan. While
-	// lanes are ready, it keeps the loan for the time keepReady, because those lanes will use it as soon as a worker is free.
+	// keepIdle is how long a partition keeps unused share after its last grant, so that the next packet needs no new loan.
+	// keepReady applies instead while lanes are ready, because they will use the share as soon as a worker is free.
 	keepIdle  = time.Second
 	keepReady = 10 * time.Second
-	// After more than maxUnusedLoans in a row without a grant, the home is lending what this partition cannot use. That happens while only one
-	// of them has applied new limits. The Borrower then pauses after it has returned a loan, or the home would lend it again at once.
+	// After more than maxUnusedLoans in a row without a grant, the home is lending what this partition cannot use. That happens
+	// while only one of the two has applied new limits. The Borrower then pauses after it has returned a loan, or the home would
+	// lend it again at once.
 	maxUnusedLoans = 3
 )
 
-// ledger manages one partition's "share": its part of a group's cluster-wide limits. The share is borrowed from another partition, the
-// group's "home". The ledger decides which grants fit, and how much to request or return. Apply enforces the share. The ledger only
-// avoids grants that Apply would refuse, and keeps the order of lanes fair.
+// ledger tracks one partition's share. It decides which grants fit, and how much to request or return. Apply enforces the share.
+// The ledger only avoids grants that Apply would refuse, and keeps the order of lanes fair.
 //
-// If a lane does not fit into the share, the lane waits and gets a new number (a "ticket"). No other lane is granted meanwhile. Once enough
-// is borrowed, the lane is "served": the amount that it needs is set aside until a session picks the lane.
+// A lane that does not fit into the share becomes the "waiting" lane, and gets a new ticket. No other lane is granted meanwhile.
+// Once enough is borrowed, it becomes the "served" lane: the share that it needs is set aside until a session picks it.
 //
 // Each repository.Allowance argument must be current: no entry may be applied during the call.
 type ledger struct {
-	cap       repository.Amount
-	reserved  repository.Amount // share that is reserved for grants in flight
-	returning repository.Amount // share that is being returned to the home
-	turn      repository.Amount // unused share that was lent for a ticket; the cap does not apply to this share
-	overdrawn bool              // copied from the home's last answer
-	unused    int               // the loans since the last grant
+	cap           repository.Amount
+	reserved      repository.Amount // share that is reserved for grants in flight
+	returning     repository.Amount // share that is being returned to the home
+	lentForTicket repository.Amount // unused share that was lent for a ticket; the cap does not apply to this share
+	overdrawn     bool              // copied from the home's last answer
+	unusedLoans   int               // the number of loans since the last grant
 
 	waiting, served  Claim
 	servedAmong      nextCosts // the priorities that were ready when the lane was served
 	picked           bool      // true once a session has picked the served lane
 	ticket           uint64
-	demand           repository.Amount // the recent use of share, measured when the current ticket was created
+	useAtTicket      repository.Amount // the recent use of share, measured when the current ticket was created
 	queued, releases bool
 	lacks            repository.Resource
 
 	fronts     Fronts                        // the argument of the last call of Choose
-	turns      priorityTurns                 // counts the grants of served lanes
-	costs      nextCosts                     // of the lanes that have waited, and are not served yet
-	waits      [repository.Priorities]uint64 // the first tickets of those waits
-	turnOf     repository.Priority           // ShareAnswer.Turn of the home's last answer
+	turns      priorityTurns                 // the priorities' turns; served and refused lanes use them up
+	costs      nextCosts                     // the cost of each priority's lane that has waited and is not served yet
+	waits      [repository.Priorities]uint64 // the ticket with which each of those lanes began to wait
+	homeTurn   repository.Priority           // ShareAnswer.Turn of the home's last answer
 	priority   repository.Priority           // this field and the next are sent as ShareRequest.Priority and ShareRequest.More
 	more       bool
 	byPriority bool   // copied from the home's last answer
 	active     bool   // at the last call of Choose, the partition had used its share recently
-	lastCost   uint32 // of the last grant
+	lastCost   uint32 // the cost of the last grant's first packet
 
-	usedAt         time.Duration
-	period         int64 // the number of the current measurement period; each lasts recentPeriod
-	recent, before repository.Amount
+	usedAt           time.Duration
+	period           int64 // the number of the current measurement period; each lasts recentPeriod
+	recent, previous repository.Amount
 }
 
 // Claim is a request to grant a lane's first packets within the group's limits. The zero value means no request.
@@ -70,8 +70,8 @@ type Claim struct {
 	// If InTurn is true, lower priorities occasionally go first, so that they do not starve.
 	InTurn bool
 
-	free  bool // true if the lane needs no share; set by ledger.Pass
-	trial bool // the lane has won a trial, so Choose does not replace it
+	needsNoShare bool // set by ledger.Pass
+	trial        bool // the lane has won a trial, so Choose does not replace it
 }
 
 // newLedger returns a ledger for one term. The argument is the current time.
@@ -82,14 +82,14 @@ func newLedger(now time.Duration) *ledger {
 // need returns how much of each active limit one packet uses.
 func (c *Claim) need(a *repository.Allowance) (x repository.Amount) {
 	for r, limit := range a.Limit {
-		if limit > 0 && c.Repo != "" && !c.free {
+		if limit > 0 && c.Repo != "" && !c.needsNoShare {
 			x[r] = repository.Resource(r).Need(uint64(c.Cost))
 		}
 	}
 	return x
 }
 
-func (b *ledger) spare(a *repository.Allowance, r int) uint64 {
+func (b *ledger) unusedShare(a *repository.Allowance, r int) uint64 {
 	return minus(min(a.Share[r], a.Limit[r]), a.Used[r]+b.reserved[r]+b.returning[r])
 }
 
@@ -98,11 +98,11 @@ func (b *ledger) usable(a *repository.Allowance, r int) uint64 {
 	if b.overdrawn {
 		return 0
 	}
-	return min(b.spare(a, r), max(minus(b.cap[r], a.Used[r]+b.reserved[r]), b.turn[r]))
+	return min(b.unusedShare(a, r), max(minus(b.cap[r], a.Used[r]+b.reserved[r]), b.lentForTicket[r]))
 }
 
-// fitting returns how many of c's packets fit into the borrowed limits, without the amount set aside for a lane that has waited.
-func (b *ledger) fitting(a *repository.Allowance, c *Claim) uint64 {
+// packetsThatFit returns how many of c's packets fit into the usable share. What is set aside for the served lane does not count.
+func (b *ledger) packetsThatFit(a *repository.Allowance, c *Claim) uint64 {
 	if a.Held {
 		return 0
 	}
@@ -118,16 +118,16 @@ func (b *ledger) fitting(a *repository.Allowance, c *Claim) uint64 {
 	return n
 }
 
-// Reserve reserves a part of the borrowed limits for a grant, and returns how many packets the grant may have. The caller must pass the
-// returned charge to Release when the grant has been applied or has failed.
+// Reserve reserves share for a grant, and returns how many packets the grant may have. The caller must pass the returned charge to
+// Release when the grant has been applied or has failed.
 func (b *ledger) Reserve(a *repository.Allowance, c Claim, now time.Duration) (packets int, charge repository.Amount) {
 	if served := b.served; b.EndTurn(c.Repo) {
-		b.turns.take(served.Priority, uint64(served.Cost), &b.servedAmong)
+		b.turns.charge(served.Priority, uint64(served.Cost), &b.servedAmong)
 	} else if b.waiting.Repo != "" {
 		return 0, charge
 	}
-	b.advance(now)
-	n := b.fitting(a, &c)
+	b.advancePeriod(now)
+	n := b.packetsThatFit(a, &c)
 	if n == 0 {
 		return 0, charge
 	}
@@ -135,9 +135,9 @@ func (b *ledger) Reserve(a *repository.Allowance, c Claim, now time.Duration) (p
 		charge[r] = n * need
 		b.reserved[r] += charge[r]
 		b.recent[r] += charge[r]
-		b.turn[r] = minus(b.turn[r], charge[r])
+		b.lentForTicket[r] = minus(b.lentForTicket[r], charge[r])
 	}
-	b.usedAt, b.lastCost, b.unused = now, c.Cost, 0
+	b.usedAt, b.lastCost, b.unusedLoans = now, c.Cost, 0
 	return int(n), charge
 }
 
@@ -148,18 +148,18 @@ func (b *ledger) MarkWaiting(c Claim) bool {
 	}
 	b.waiting, b.queued, b.priority = c, false, c.Priority
 	b.ticket++
-	for r := range b.demand {
-		b.demand[r] = b.recent[r] + b.before[r]
+	for r := range b.useAtTicket {
+		b.useAtTicket[r] = b.recent[r] + b.previous[r]
 	}
 	return true
 }
 
-func (b *ledger) advance(now time.Duration) {
+func (b *ledger) advancePeriod(now time.Duration) {
 	switch period := int64(now / recentPeriod); {
 	case period == b.period+1:
-		b.period, b.before, b.recent = period, b.recent, repository.Amount{}
+		b.period, b.previous, b.recent = period, b.recent, repository.Amount{}
 	case period > b.period:
-		b.period, b.before, b.recent = period, repository.Amount{}, repository.Amount{}
+		b.period, b.previous, b.recent = period, repository.Amount{}, repository.Amount{}
 	}
 }
 
@@ -170,7 +170,7 @@ func (b *ledger) Release(charge repository.Amount) {
 	}
 }
 
-// Queued reports whether the lending partition has answered that the waiting lane must wait longer, and which limit is exhausted.
+// Queued reports whether the home has answered that the waiting lane must wait longer, and which limit is exhausted.
 func (b *ledger) Queued() (lacks repository.Resource, ok bool) {
 	return b.lacks, b.queued && b.waiting.Repo != ""
 }
@@ -185,10 +185,10 @@ func (b *ledger) Withdraw(repo string) {
 
 func (b *ledger) endWait() {
 	b.costs[b.waiting.Priority], b.waits[b.waiting.Priority] = 0, 0
-	b.turnOf, b.waiting = repository.PriorityHigh, Claim{}
+	b.homeTurn, b.waiting = repository.PriorityHigh, Claim{}
 }
 
-// EndTurn frees the part of the limits that was set aside for a lane, and reports whether there was any.
+// EndTurn frees the share that was set aside for the served lane. It returns false if the given lane is not the served lane.
 func (b *ledger) EndTurn(repo string) bool {
 	if b.served.Repo != repo {
 		return false
@@ -197,52 +197,52 @@ func (b *ledger) EndTurn(repo string) bool {
 	return true
 }
 
-// Answered records the lending partition's answer to q. Call it after the answer's loan has been applied.
+// Answered records the home's answer to q. Call it after the answer's loan has been applied.
 func (b *ledger) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAnswer) {
 	if x.ByPriority && !b.byPriority { // keep only the served lane's share, because the earlier loan ignored priorities
-		b.turn = b.served.need(a)
+		b.lentForTicket = b.served.need(a)
 	}
 	b.cap, b.byPriority, b.overdrawn = x.Cap, x.ByPriority, x.Overdrawn
 	if a.Loan.Lent != q.Loan.Lent {
-		b.unused++
+		b.unusedLoans++
 	}
 	if b.waiting.Repo == "" || q.Ticket != b.ticket {
 		return
 	}
-	b.queued, b.lacks, b.releases, b.turnOf = x.Queued, x.Lacks, x.Releases, x.Turn
+	b.queued, b.lacks, b.releases, b.homeTurn = x.Queued, x.Lacks, x.Releases, x.Turn
 	if x.Served {
-		for r := range b.turn {
-			// The turn is what the home has meant: charges that have expired since the request do not enlarge it.
+		for r := range b.lentForTicket {
+			// Count only what the home lent for the ticket, and not the charges that have expired since the request.
 			lent := minus(a.Share[r]+minus(a.Loan.Returned[r], q.Loan.Returned[r]), q.Used[r])
-			b.turn[r] = min(b.spare(a, r), q.Want[r], lent)
+			b.lentForTicket[r] = min(b.unusedShare(a, r), q.Want[r], lent)
 		}
 	}
 }
 
-// Serve sets a part of the limits aside for the waiting lane if its first packet fits now. If the packet does not fit, the partition may
-// no longer keep what was lent for that lane. This prevents a deadlock in which two partitions each keep a part of what both need.
+// Serve sets share aside for the waiting lane if its first packet fits now. If the packet does not fit, the partition may no longer
+// keep what was lent for that lane. This prevents a deadlock in which two partitions each keep a part of what both need.
 func (b *ledger) Serve(a *repository.Allowance, now time.Duration) {
 	if b.waiting.Repo == "" || b.picked {
 		return
 	}
-	b.served = Claim{} // sessions no longer pick the served lane
-	if b.fitting(a, &b.waiting) > 0 {
+	b.served = Claim{} // a previously served lane loses its place
+	if b.packetsThatFit(a, &b.waiting) > 0 {
 		b.served, b.usedAt, b.servedAmong = b.waiting, now, *b.nextCosts()
 		b.endWait()
 	} else {
-		b.turn = repository.Amount{}
+		b.lentForTicket = repository.Amount{}
 	}
 }
 
-// GiveBack reports whether the partition should return some of its borrowed limits, and how much unused capacity to keep. If so, propose a
-// borrow command, and call GaveBack when it has ended. Set `ready` if the partition has lanes for the group's workers.
+// GiveBack reports whether the partition should return some share, and how much unused share to keep. If so, propose a borrow
+// command, and call GaveBack when it has ended. Set `ready` if the partition has lanes for the group's workers.
 func (b *ledger) GiveBack(a *repository.Allowance, ready bool, now time.Duration) (keep repository.Amount, due bool) {
-	b.advance(now)
-	idle, patience := now-b.usedAt, b.patience()
-	if idle >= patience && !b.served.free {
+	b.advancePeriod(now)
+	idle, keepTime := now-b.usedAt, b.keepTime()
+	if idle >= keepTime && !b.served.needsNoShare {
 		b.EndTurn(b.served.Repo)
 	}
-	ready = b.waiting.Repo != "" || (ready || b.served.Repo != "") && idle < patience
+	ready = b.waiting.Repo != "" || (ready || b.served.Repo != "") && idle < keepTime
 	_, queued := b.Queued()
 	keep = repository.KeepAll
 	for r := range keep {
@@ -255,11 +255,11 @@ func (b *ledger) GiveBack(a *repository.Allowance, ready bool, now time.Duration
 		case queued && idle >= keepIdle: // avoid a deadlock: an earlier ticket may need this share while it reserves another resource
 			n = 0
 		case !ready && b.cap[r] != noCap:
-			b.turn[r] = 0
-			n = min(b.usable(a, r), b.recent[r]+b.before[r])
+			b.lentForTicket[r] = 0
+			n = min(b.usable(a, r), b.recent[r]+b.previous[r])
 		}
 		if outlastsGroup(a, r) {
-			n = min(n, max(b.turn[r], b.waiting.need(a)[r]+b.served.need(a)[r], 2*(b.recent[r]+b.before[r])))
+			n = min(n, max(b.lentForTicket[r], b.waiting.need(a)[r]+b.served.need(a)[r], 2*(b.recent[r]+b.previous[r])))
 		}
 		if n += b.reserved[r]; a.Share[r] > a.Used[r]+n {
 			keep[r], b.returning[r], due = n, a.Share[r]-a.Used[r]-n, true
@@ -268,8 +268,8 @@ func (b *ledger) GiveBack(a *repository.Allowance, ready bool, now time.Duration
 	return keep, due
 }
 
-// outlastsGroup reports whether a share of limit r keeps counting for long if the group leaves its shared limit or is deleted. The home
-// does not know how much of it was used. So a partition borrows and keeps only what it is about to use, however many lanes are ready.
+// outlastsGroup reports whether share of limit r keeps counting long after the group leaves its shared limit or is deleted, because
+// the home cannot know how much was used. A partition borrows and keeps only as much of such a limit as it is about to use.
 func outlastsGroup(a *repository.Allowance, r int) bool {
 	return a.OnePerLease && repository.Resource(r).IsShared() && repository.Resource(r).HasPeriod()
 }
@@ -277,7 +277,7 @@ func outlastsGroup(a *repository.Allowance, r int) bool {
 // GaveBack records that the command requested by GiveBack has ended.
 func (b *ledger) GaveBack() { b.returning = repository.Amount{} }
 
-// Request returns the request to send to the lending partition. Call it only when GiveBack has nothing to return.
+// Request returns the request to send to the home. Call it only when GiveBack has nothing to return.
 func (b *ledger) Request(a *repository.Allowance) ShareRequest {
 	q := ShareRequest{Pool: a.Pool, Loan: a.Loan, Cap: b.cap, Overdrawn: b.overdrawn, Priority: b.priority, More: b.more}
 	asks := b.waiting.Repo != "" && !b.picked && !a.Held
@@ -299,7 +299,7 @@ func (b *ledger) Request(a *repository.Allowance) ShareRequest {
 				want = need
 			}
 			if need > 0 {
-				q.Want[r] = max(want, 2*b.demand[r]) // request twice the recent use, so that the share reaches any rate after a few loans
+				q.Want[r] = max(want, 2*b.useAtTicket[r]) // with twice the recent use, the share reaches any rate after a few loans
 			}
 		}
 	}
@@ -316,7 +316,7 @@ func (b *ledger) Request(a *repository.Allowance) ShareRequest {
 func (b *ledger) NextCheck(a *repository.Allowance, nowMs int64) time.Duration {
 	wait := keepIdle
 	for r := range b.cap {
-		if b.cap[r] != noCap && b.spare(a, r) > 0 && b.waiting.Repo == "" {
+		if b.cap[r] != noCap && b.unusedShare(a, r) > 0 && b.waiting.Repo == "" {
 			wait = recentPeriod
 		}
 	}

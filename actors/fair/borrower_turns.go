@@ -16,7 +16,7 @@ type Fronts struct {
 	Tenants [repository.Priorities][]ReadyLane
 	// Named is the Tenant of a new ShareAnswer, or "".
 	Named string
-	// Split is true if the lanes are divided between the ordinary workers and those of a variant, such as a canary.
+	// Split is true if the lanes are divided between the stable workers and those of a variant, such as a canary.
 	Split bool
 }
 
@@ -36,11 +36,11 @@ func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (c
 		}
 	}
 	priority, ok := b.turns.next(b.nextCosts())
-	hasTurn := b.turnOf > repository.PriorityHigh && b.costs[b.turnOf] > 0
+	hasTurn := b.homeTurn > repository.PriorityHigh && b.costs[b.homeTurn] > 0
 	if hasTurn {
-		priority = max(priority, b.turnOf) // it precedes only more urgent lanes
+		priority = max(priority, b.homeTurn) // the home's turn replaces only a more urgent lane
 	}
-	b.active = now-b.usedAt < b.patience()
+	b.active = now-b.usedAt < b.keepTime()
 	if b.more = ok && b.byPriority && b.active; !ok {
 		return false
 	}
@@ -55,7 +55,7 @@ func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (c
 	case b.waiting.trial, b.waiting.Repo == "" && !b.more:
 		return false
 	case b.waiting.Repo == "":
-		changed = b.served.Repo == "" && b.fitting(a, &c) == 0 && b.MarkWaiting(c)
+		changed = b.served.Repo == "" && b.packetsThatFit(a, &c) == 0 && b.MarkWaiting(c)
 	case b.waiting.Priority != priority || b.waiting.Repo != c.Repo:
 		c.Packets = b.waiting.Packets
 		b.waiting, changed = c, true
@@ -64,7 +64,7 @@ func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (c
 		b.priority++
 	}
 	if hasTurn { // the home must count the loan as that turn
-		b.priority = b.turnOf
+		b.priority = b.homeTurn
 	}
 	return changed
 }
@@ -84,11 +84,11 @@ func (b *ledger) listTenants() (list [ListedTenants]string) {
 	return list
 }
 
-// Pass lets a lane go next without reserving any of the limits, because it has no packet that would use them. A session must still pick the
-// lane. Otherwise it would stay ready, and would be chosen again in place of every lane that begins to wait.
+// Pass makes a lane the served lane without any share, because it has no packet that needs share. A session must still pick the
+// lane. Otherwise it would stay ready, and Choose would keep choosing it over the lanes that do need share.
 func (b *ledger) Pass(repo string) {
 	if b.Withdraw(repo); !b.picked {
-		b.served = Claim{Repo: repo, free: true}
+		b.served = Claim{Repo: repo, needsNoShare: true}
 	}
 }
 
@@ -96,12 +96,12 @@ func (b *ledger) Pass(repo string) {
 // chosen again and again before a cheaper one.
 func (b *ledger) Refuse(repo string) {
 	if c := b.waiting; c.Repo == repo {
-		b.turns.take(c.Priority, uint64(c.Cost), b.nextCosts())
+		b.turns.charge(c.Priority, uint64(c.Cost), b.nextCosts())
 	}
 	b.Withdraw(repo)
 }
 
-// nextCosts assumes a cost of 1 for a lane that has not waited yet. Its packet is read once it is chosen, and Choose then decides again.
+// nextCosts returns the cost of each priority's first lane. It assumes 1 until the lane has been chosen and its packet read.
 func (b *ledger) nextCosts() *nextCosts {
 	var costs nextCosts
 	for r, repo := range b.fronts.Repos {
@@ -112,8 +112,8 @@ func (b *ledger) nextCosts() *nextCosts {
 	return &costs
 }
 
-// patience returns how long the partition keeps its borrowed limits if lanes are ready but no worker takes them.
-func (b *ledger) patience() time.Duration {
+// keepTime returns how long the partition keeps its share if lanes are ready but no worker takes them.
+func (b *ledger) keepTime() time.Duration {
 	if b.fronts.Split { // the ready lanes may be for the variant's workers while the stable workers are idle, or the reverse
 		return keepIdle
 	}

@@ -11,11 +11,11 @@ const (
 	refusedGrantDelayMs = 20
 )
 
-// Grant is a Pick on its way to a lease. If the group has no limit or hold and the tenant no restraint, the caller proposes it at once.
-// Otherwise it first calls Read and Admit, and then Submit if Tenant is set. A proposed Grant ends with End.
+// Grant is a Pick that is about to become a lease. If no limit, hold or restraint applies, the caller proposes it at once.
+// Otherwise the caller first calls Read and Admit, and then Submit if Tenant is set. A proposed Grant ends with End.
 type Grant struct {
 	Pick
-	// Head has the cost for the command.
+	// Head is the first packet. Its cost goes into the grant command.
 	Head Head
 	// Tenant is set if the lane's tenant has a limit, or is held or paused.
 	Tenant string
@@ -24,7 +24,7 @@ type Grant struct {
 
 	inTurn   bool
 	borrower *Borrower // nil if nothing is reserved
-	charge   repository.Amount
+	reserved repository.Amount
 	claim    *claim
 }
 
@@ -47,10 +47,10 @@ func hasLimits(cfg *repository.GroupConfig, tenant string) bool {
 	return tenant != "" && len(cfg.TenantLimits) > 0 && cfg.LimitsOf(tenant) != repository.LimitSet{}
 }
 
-// Admit reserves a part of the group's limits, and returns how many of the packets may be granted. If that is 0, the lane waits for
-// share. The caller must then put it back, together with the partition's later picks, whose number it passes.
+// Admit reserves share, and returns how many of the packets may be granted. If it returns 0, the lane waits for share. The caller
+// must then put back this pick and the partition's later picks. The argument `later` is the number of those picks.
 //
-// A pick from Continue needs no Read and never waits. After 0 the caller drops it, and the settlement makes the lane ready again.
+// A pick from Continue needs no Read and never waits. If Admit returns 0, drop the pick: the settlement makes the lane ready again.
 func (g *Grant) Admit(st *State, packets, later int, now Time) int {
 	w, l, b := g.Window, g.Lane, g.Window.borrower
 	switch {
@@ -66,32 +66,32 @@ func (g *Grant) Admit(st *State, packets, later int, now Time) int {
 	if w.HasTenants() {
 		c.Tenant = l.Tenant
 	}
-	if packets, g.charge = b.book.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
+	if packets, g.reserved = b.ledger.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
 		g.borrower = b
 	} else if !g.continues {
-		if b.book.MarkWaiting(c) {
+		if b.ledger.MarkWaiting(c) {
 			b.waitSince = now.Mono
 		}
 		w.s.priorities.KeepTurn(l.Priority)
-		w.followBorrower(now)
+		w.updateBlocked(now)
 		w.touch().Step = true
 	}
 	return packets
 }
 
-// End takes the result of the command, or nil if it was not applied, and the command's cost. Call it in log order, so that a
-// later entry's event finds the lane removed and can add it again.
+// End ends a proposed grant. res is the command's result, or nil if it was not applied, and cost is the command's cost. Call End in
+// log order, so that the lane is removed before a later entry's event adds it again.
 func (g *Grant) End(res *repository.GrantResult, cost uint32, now Time) {
-	g.release()
+	g.freeReservations()
 	switch {
 	case res == nil, res.Code == repository.Void, res.Code == repository.Paused, res.Code == repository.Limited:
-		g.delay(now.Ms + refusedGrantDelayMs)
+		g.dropUntil(now.Ms + refusedGrantDelayMs)
 	case res.Code == repository.NotReady:
-		g.delay(max(res.ReadyMs, now.Ms+clockSlackMs))
+		g.dropUntil(max(res.ReadyMs, now.Ms+clockSlackMs))
 	case res.Code == repository.OK:
 		if g.Window.HasTenants() && g.Lane.Tenant != "" { // a lease counts by its cost if the group has a budget, and otherwise by its packets
 			counted := max(uint64(cost), uint64(len(res.Packets)))
-			g.Window.s.tenants.Charge(g.Lane, counted)
+			g.Window.s.tenantClock.Charge(g.Lane, counted)
 			g.Window.s.noteServed(g.Lane, counted)
 		}
 		fallthrough
@@ -100,10 +100,10 @@ func (g *Grant) End(res *repository.GrantResult, cost uint32, now Time) {
 	}
 }
 
-// release ends the grant's reservations.
-func (g *Grant) release() {
+// freeReservations frees the grant's reserved share, and removes its claim.
+func (g *Grant) freeReservations() {
 	if g.borrower != nil {
-		g.borrower.book.Release(g.charge)
+		g.borrower.ledger.Release(g.reserved)
 		g.Window.touch().Step = true
 	}
 	if g.claim != nil {
@@ -115,7 +115,7 @@ func (g *Grant) release() {
 // again and again before a cheaper one.
 func (g *Grant) refuse(now Time) {
 	w := g.Window
-	g.release()
+	g.freeReservations()
 	w.s.gate.raisePriority(g.Tenant, w, w.Park(g.Lane, g.Tenant), now)
 	g.end()
 }

@@ -17,20 +17,20 @@ type laneQueue struct {
 	limit    int
 	turns    *TenantClock // nil: all turns are 0, so lanes are taken in the order of their arrival
 
-	order   fifo.Queue[queuedLane] // sorted by turn
-	tenants map[string]*tenantQueue
-	ready   int // all lanes, including those in the queues of the tenants that are not parked
-	alone   int // the lanes without a tenant
+	order      fifo.Queue[queuedLane] // sorted by turn
+	tenants    map[string]*tenantQueue
+	ready      int // the number of lanes, including those behind a front, but not those of parked tenants
+	tenantless int // the number of lanes without a tenant
 
 	parked        map[string]bool // the window's parked tenants
 	parkedTenants int             // how many of them are in `tenants`
 
 	indexProgress
-	skipped     bool                 // the index may begin with many lanes that the caller skips
+	hasSkipped  bool                 // pages have skipped lanes, so reading the index from its start may be slow
 	lastRefused repository.LaneEvent // the last arrival that found the queue full; see trialLanes
 }
 
-// tenantQueue holds a tenant's lanes. It exists only while the tenant has lanes in the window, or has left some behind.
+// tenantQueue holds a tenant's lanes. It exists only while the tenant has lanes in the window, or in its leftBehind range.
 type tenantQueue struct {
 	name   string
 	weight int
@@ -43,7 +43,7 @@ type tenantQueue struct {
 	lastRefused repository.LaneEvent // the last arrival that was left behind
 }
 
-// queuedLane is a lane's place in a queue. It becomes stale when the lane is taken or moved, and is then skipped.
+// queuedLane is a lane's place in a queue. The place becomes stale when the lane is taken or moved. Stale places are ignored.
 type queuedLane struct {
 	lane       *ReadyLane
 	generation uint64
@@ -61,7 +61,7 @@ func (l *ReadyLane) renewPlace() queuedLane {
 	return queuedLane{l, l.generation, l.Turn}
 }
 
-// first returns the lane whose turn it is, or nil.
+// first returns the lane whose turn it is, or nil. It discards the stale places before that lane.
 func (q *laneQueue) first() *ReadyLane {
 	for q.order.Len() > 0 && !q.order.Peek(0).isReady() {
 		q.order.Pop()
@@ -72,7 +72,7 @@ func (q *laneQueue) first() *ReadyLane {
 // push adds a lane that has just become ready.
 func (q *laneQueue) push(l *ReadyLane) {
 	l.newcomer = q.turns != nil && l.Tenant != "" && q.tenants[l.Tenant] == nil
-	switch t := q.count(l); {
+	switch t := q.countAdded(l); {
 	case t == nil:
 		q.enqueue(l, l.IsPromoted()) // the lane that was promoted last goes first
 	case t.front == nil:
@@ -82,9 +82,9 @@ func (q *laneQueue) push(l *ReadyLane) {
 	}
 }
 
-// pushFront undoes the taking of a lane.
+// pushFront returns a taken lane to its place. If another lane has become the tenant's front meanwhile, that lane gives up its turn.
 func (q *laneQueue) pushFront(l *ReadyLane) {
-	t := q.count(l)
+	t := q.countAdded(l)
 	if t != nil {
 		if next := t.front; next != nil {
 			next.Turn = 0
@@ -101,11 +101,11 @@ func (q *laneQueue) pushFront(l *ReadyLane) {
 	}
 }
 
-// count counts a lane that is being added, and returns its tenant or nil.
-func (q *laneQueue) count(l *ReadyLane) *tenantQueue {
+// countAdded counts a lane that is being added. It returns the queue of the lane's tenant, creating it if needed, or nil without a tenant.
+func (q *laneQueue) countAdded(l *ReadyLane) *tenantQueue {
 	if l.Tenant == "" {
 		q.ready++
-		q.alone++
+		q.tenantless++
 		return nil
 	}
 	t := q.tenants[l.Tenant]
@@ -138,7 +138,7 @@ func (q *laneQueue) makeFront(t *tenantQueue, l *ReadyLane) {
 	}
 }
 
-// postpone moves the turn of a tenant's front ahead. It reports whether the tenant has one.
+// postpone makes the turn of a tenant's front later by step. It reports whether the tenant has a front.
 func (q *laneQueue) postpone(tenant string, step float64) bool {
 	t := q.tenants[tenant]
 	if t == nil || t.front == nil || q.turns == nil {
@@ -151,7 +151,7 @@ func (q *laneQueue) postpone(tenant string, step float64) bool {
 	return true
 }
 
-// refundTurns returns the turns that the fronts have drawn. Otherwise each change of leader would cost their tenants a round.
+// refundTurns returns the turns that the fronts have drawn. Otherwise each change of leader would cost each tenant a turn.
 func (q *laneQueue) refundTurns() {
 	for _, t := range q.tenants {
 		if t.front != nil && q.turns != nil {
@@ -176,7 +176,7 @@ func (q *laneQueue) remove(l *ReadyLane) {
 	l.state = laneTaken
 	if l.Tenant == "" {
 		q.ready--
-		q.alone--
+		q.tenantless--
 		return
 	}
 	t := q.tenants[l.Tenant]
@@ -191,5 +191,5 @@ func (q *laneQueue) remove(l *ReadyLane) {
 			q.makeFront(t, p.lane)
 		}
 	}
-	q.review(t)
+	q.refillOrForget(t)
 }

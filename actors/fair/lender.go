@@ -9,24 +9,24 @@ import (
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
-// Lender divides the cluster-wide limits of a group, or of all groups that share a limit, among the partitions that ask for a part. It
-// lasts for one term of the partition that manages these limits. Borrower has the protocol, and lender_queue.go the order.
+// Lender divides a pool's limits among the partitions that ask for share. It runs on the home's leader, and lasts for one term. The
+// comment on Borrower describes the protocol, and lender_queue.go the order of the requests.
 type Lender struct {
 	pool  repository.Pool
 	queue loanQueue
 	calls map[Caller]*call
 
-	proposed    []repository.Lend // commands that had no effect are repeated only after the next audit
+	proposed    []repository.Lend // the last commands; if they had no effect, they are repeated only after the next audit
 	pausedUntil time.Duration
 	audited     partition.Layout
 	auditAt     time.Duration
 
 	// These fields are for lender_heirs.go.
 	reported     map[Caller]bool // the partitions whose use the home has recorded in this term
-	retiredLoans []Caller        // as of the last audit
+	retiredLoans []Caller        // the split partitions that had a loan or a debt at the last audit
 }
 
-// Caller is a partition that borrows for a group.
+// Caller identifies a borrower: one group in one partition.
 type Caller struct {
 	Group     repository.GroupID
 	Partition repository.PartitionID
@@ -103,7 +103,7 @@ func (l *Lender) Next(m *repository.View, layout partition.Layout, now Time) (st
 		homes[i] = newHome(m, &stored[i])
 	}
 	lends, replies := l.queue.Plan(now.Mono, homes...)
-	step.Replies, step.Wait = l.dueReplies(replies, now), min(step.Wait, l.queue.retryIn)
+	step.Replies, step.Wait = l.takeDueReplies(replies, now), min(step.Wait, l.queue.retryIn)
 	if len(l.retiredLoans) > 0 {
 		lends, step.Wait = append(lends, l.clearRetiredLoans(stored, layout)...), min(step.Wait, auditHeirsEvery)
 	}
@@ -153,8 +153,8 @@ func newHome(m *repository.View, h *repository.Home) *Home {
 	return x
 }
 
-// dueReplies returns the replies to the open calls whose answer has changed, or that are about to time out.
-func (l *Lender) dueReplies(replies []Reply, now Time) []Reply {
+// takeDueReplies returns the replies to the open calls whose answer has changed or that will soon time out, and marks them as answered.
+func (l *Lender) takeDueReplies(replies []Reply, now Time) []Reply {
 	return slices.DeleteFunc(replies, func(x Reply) bool {
 		c := l.calls[x.Caller]
 		l.reported[x.Caller] = true // a request gets a reply only once its debt is applied
@@ -168,13 +168,13 @@ func (l *Lender) dueReplies(replies []Reply, now Time) []Reply {
 	})
 }
 
-// audit returns the partitions that have a loan or a debt but have stopped calling. This can happen if a partition's leader was replaced
-// before it learned of a loan, or before it could report a returned loan or a refund.
+// audit schedules the next audit, and returns the partitions that have a loan or a debt but have stopped calling. That happens if a
+// partition's leader was replaced before it learned of a loan, or before it could report a returned loan or a refund.
 func (l *Lender) audit(homes []repository.Home, layout partition.Layout, now Time) (silent []Caller) {
 	l.auditAt, l.audited, l.proposed, l.retiredLoans = now.Mono+auditEvery, layout, nil, nil
 	for i := range homes {
 		for id := range layout.Live() {
-			if key := (Caller{homes[i].Group, id}); l.isSilent(key) && countsAnything(&homes[i], id) {
+			if key := (Caller{homes[i].Group, id}); l.isSilent(key) && hasLoanOrDebt(&homes[i], id) {
 				silent = append(silent, key)
 			}
 		}

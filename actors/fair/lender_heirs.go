@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
-// A partition that is split cannot return its loan. Its heirs start without a share, but with the parent's charges and
-// leases, which they report as a debt. The home keeps counting the parent's loan until it has recorded the debts of all
-// heirs, and then clears it. So the same use counts twice for a moment, but it always counts.
+// A partition that is split is "retired", and cannot return its loan. Its "heirs" are the partitions that replace it. They start
+// without share, but with its charges and leases. They report that use as a "debt": use above their share. The home clears the
+// retired loan once it has recorded the debts of all heirs. So the same use may count twice for a moment, but it is never missed.
 
 // auditHeirsEvery replaces auditEvery while the loan of a retired partition blocks a part of the limits.
 const auditHeirsEvery = 200 * time.Millisecond
@@ -19,7 +19,7 @@ const auditHeirsEvery = 200 * time.Millisecond
 // their heirs that must be asked for a report.
 func (l *Lender) findRetiredLoans(h *repository.Home, layout partition.Layout) (silent []Caller) {
 	for id := range layout.NextParent() {
-		if !countsAnything(h, id) {
+		if !hasLoanOrDebt(h, id) {
 			continue
 		}
 		l.retiredLoans = append(l.retiredLoans, Caller{h.Group, id})
@@ -40,15 +40,15 @@ func (l *Lender) clearRetiredLoans(homes []repository.Home, layout partition.Lay
 		if at < 0 || slices.ContainsFunc(layout.Heirs(key.Partition), isMissing) {
 			continue
 		}
-		if countsAnything(&homes[at], key.Partition) {
+		if hasLoanOrDebt(&homes[at], key.Partition) {
 			lends = append(lends, clearingLend(&homes[at], key.Partition))
 		}
 	}
 	return lends
 }
 
-// countsAnything reports whether the home has a loan or a debt of a partition.
-func countsAnything(h *repository.Home, id repository.PartitionID) bool {
+// hasLoanOrDebt reports whether the home has a loan or a debt of a partition.
+func hasLoanOrDebt(h *repository.Home, id repository.PartitionID) bool {
 	loan, debt := h.Account(id)
 	return loan.Share() != repository.Amount{} || debt != repository.Amount{}
 }

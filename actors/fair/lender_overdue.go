@@ -7,17 +7,17 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// After an expensive packet, a tenant's next turn is far ahead, and only the others' use brings it closer. If they use little, their
+// After an expensive packet, a tenant's next turn is far away, and only the other tenants' use brings it closer. If they use little, their
 // cheap packets would interrupt the saving for its next expensive packet for many periods, while much of the budget stays unused.
 //
-// So the Lender measures how long a tenant or a group is the first that waits for budget. After half a period in total, it is "overdue": its
-// next loan precedes all turns, and leaves no reserves. While others use up the budget, one of them is first, so the shares stay as they are.
+// So the Lender measures how long a tenant or group is first in line for budget. After half a period in total, it is "overdue": its
+// next loan precedes all turns. This keeps the weights intact: while the others use up the budget, one of them is first in line.
 
 // isOverdue reports whether the tenant or group has been first for half a period since its last turn. A whole period is too long: cheap
 // packets would then interrupt the saving until its very end, and each interruption costs another period.
 func (o *turnOrder) isOverdue(name string) bool { return o.waited[name] >= 0.5 }
 
-// countWaits adds the time since the last Plan to the waits of those that were first in it.
+// countWaits adds the time since the last Plan to the waits of the tenants and groups that were first in line, and of the savers.
 func (l *loanQueue) countWaits(now time.Duration) {
 	for _, o := range l.orders {
 		if o.period > 0 {
@@ -27,14 +27,14 @@ func (l *loanQueue) countWaits(now time.Duration) {
 	}
 	for r, s := range l.savers {
 		if s.period > 0 {
-			l.turns.stalled[r] += float64(now-l.plannedAt) / float64(s.period)
+			l.turns.waitedPeriods[r] += float64(now-l.plannedAt) / float64(s.period)
 		}
 	}
 	l.plannedAt = now
 }
 
-// noteFirst records that the request waits in its contests, unless an earlier request does.
-func (l *loanQueue) noteFirst(x *account) {
+// noteFirst records the request's tenant and group as first in line, if the request is short and no earlier one in its contest is.
+func (l *loanQueue) noteFirst(x *allotment) {
 	if len(x.bids) > 0 {
 		l.orders[contest{group: x.Group, priority: x.Priority}].noteFirst(x.bids[0], x, 0)
 	}
@@ -43,14 +43,14 @@ func (l *loanQueue) noteFirst(x *account) {
 	}
 }
 
-func (o *turnOrder) noteFirst(name string, x *account, from int) {
+func (o *turnOrder) noteFirst(name string, x *allotment, from int) {
 	if o.first == "" && slices.Contains(x.short[from:], true) {
 		o.first, o.period = name, x.lackedPeriod(from)
 	}
 }
 
 // lackedPeriod returns the longest period among the budgets that the request waits for, from the given resource on, or 0.
-func (x *account) lackedPeriod(from int) (period time.Duration) {
+func (x *allotment) lackedPeriod(from int) (period time.Duration) {
 	for r := from; r < repository.Resources; r++ {
 		if x.short[r] && repository.Resource(r).Kind() == repository.ResourceCost {
 			period = max(period, x.stock.Periods[r])

@@ -8,7 +8,7 @@ import (
 )
 
 // When the partitions' highest priorities differ, the Lender divides the free part of the limits among the priorities by weight. Partitions
-// with the same priority take turns. A partition must then borrow anew for each packet, so that the Lender can count every packet.
+// with the same priority take turns. While a limit is short, no partition may reuse its share, so that the Lender sees every packet.
 //
 // After a partition has got a loan, its next request takes a moment to arrive. If the partition has more packets, the Lender meanwhile
 // reserves the turns of that partition's priority. Otherwise a single urgent partition would get no more than any other partition.
@@ -17,17 +17,17 @@ import (
 const planSteps = 256
 
 // hasMixedPriorities reports whether the partitions that are borrowing, and the savers, differ in the priority of their packets.
-func (l *loanQueue) hasMixedPriorities(accounts []account) bool {
-	if l.standIn(repository.PriorityNormal, accounts) != nil || l.standIn(repository.PriorityLow, accounts) != nil {
+func (l *loanQueue) hasMixedPriorities(allotments []allotment) bool {
+	if l.standIn(repository.PriorityNormal, allotments) != nil || l.standIn(repository.PriorityLow, allotments) != nil {
 		return true
 	}
-	first := slices.IndexFunc(accounts, func(x account) bool { return !x.Last })
-	return first >= 0 && slices.ContainsFunc(accounts, func(x account) bool { return !x.Last && x.Priority != accounts[first].Priority })
+	first := slices.IndexFunc(allotments, func(x allotment) bool { return !x.Last })
+	return first >= 0 && slices.ContainsFunc(allotments, func(x allotment) bool { return !x.Last && x.Priority != allotments[first].Priority })
 }
 
 // serveByPriority divides the free part of the limits among the partitions, weighted by priority.
-func (l *loanQueue) serveByPriority(accounts []account) {
-	queues, turns := l.queuesByPriority(accounts), l.turns // the copy also counts what is only reserved
+func (l *loanQueue) serveByPriority(allotments []allotment) {
+	queues, turns := l.queuesByPriority(allotments), l.turns // a copy, because it also counts the turns that are only reserved
 	for {
 		var costs nextCosts
 		for r, queue := range queues {
@@ -41,14 +41,15 @@ func (l *loanQueue) serveByPriority(accounts []account) {
 		}
 		x := queues[priority][0]
 		queues[priority] = queues[priority][1:]
-		n := x.nextPart()
-		if !x.take(n) {
+		n := x.nextLoanPackets()
+		if !x.allot(n) {
 			continue
 		}
-		if turns.take(priority, n*costs[priority], &costs); x.asks() && !x.isForWrongTenant() { // chargeTurns holds such a loan back
-			l.turns.take(priority, n*costs[priority], &costs)
+		turns.charge(priority, n*costs[priority], &costs)
+		if x.needsLoan() && !x.isForWrongTenant() { // chargeTurns defers a loan for the wrong tenant
+			l.turns.charge(priority, n*costs[priority], &costs)
 		}
-		if x.nextPart() > 0 {
+		if x.nextLoanPackets() > 0 {
 			queues[priority] = append(queues[priority], x)
 		}
 	}
@@ -60,50 +61,50 @@ func (l *loanQueue) costOf(need *repository.Amount) uint64 {
 }
 
 // queuesByPriority returns, for each priority, the partitions that wait for a loan. If none waits, it lists one that will ask soon.
-func (l *loanQueue) queuesByPriority(accounts []account) (queues [repository.Priorities][]*account) {
+func (l *loanQueue) queuesByPriority(allotments []allotment) (queues [repository.Priorities][]*allotment) {
 	for r := range repository.Priority(repository.Priorities) {
-		if x := l.standIn(r, accounts); x != nil {
+		if x := l.standIn(r, allotments); x != nil {
 			queues[r] = append(queues[r], x)
 		}
 	}
-	for i := range accounts {
-		if x := &accounts[i]; x.asks() {
+	for i := range allotments {
+		if x := &allotments[i]; x.needsLoan() {
 			queues[x.Priority] = append(queues[x.Priority], x)
 		}
 	}
-	for i := range accounts {
-		if x := &accounts[i]; x.More && x.lastNeed != (repository.Amount{}) && len(queues[x.Priority]) == 0 {
+	for i := range allotments {
+		if x := &allotments[i]; x.More && x.lastNeed != (repository.Amount{}) && len(queues[x.Priority]) == 0 {
 			queues[x.Priority] = append(queues[x.Priority], x)
 		}
 	}
 	return queues
 }
 
-// nextPart returns the size of the partition's loan in its next turn, as a number of packets.
-func (x *account) nextPart() uint64 {
+// nextLoanPackets returns the size of the partition's loan in its next turn, as a number of packets.
+func (x *allotment) nextLoanPackets() uint64 {
 	if x.packets == 0 {
 		return 1
 	}
 	n := uint64(math.MaxUint64)
 	for r, need := range x.lastNeed {
 		if need > 0 {
-			n = min(n, minus(x.lastWant[r]/need, x.packets), 1+x.stock.supplies[r].offered/need/planSteps)
+			n = min(n, minus(x.lastWant[r]/need, x.packets), 1+x.stock.supplies[r].freeAtStart/need/planSteps)
 		}
 		if need > 0 && x.stock.supplies[r].contested {
-			n = min(n, x.spare(r)/need)
+			n = min(n, x.extraAvailable(r)/need)
 		}
 	}
 	return n
 }
 
-// take subtracts the amount for n packets from the free amount, and lends it if the partition waits for a loan. If too little is free, take
-// reserves the whole free amount and returns false.
-func (x *account) take(n uint64) bool {
+// allot subtracts the amount for n packets from the free amount, and lends it if the partition waits for a loan. If too little is
+// free, allot reserves what is free and returns false.
+func (x *allotment) allot(n uint64) bool {
 	amounts := x.lastNeed
 	for r := range amounts {
 		amounts[r] *= n
 	}
-	if x.packets == 0 && x.asks() {
+	if x.packets == 0 && x.needsLoan() {
 		amounts = x.lack
 		x.noteShortages(&amounts)
 	}
@@ -116,11 +117,12 @@ func (x *account) take(n uint64) bool {
 		if x.packets == 0 {
 			fits = fits && supply.allows(amount, x.isPreferred())
 		} else {
-			fits = fits && amount <= supply.released(false) // further packets get no part of a burst's remainder, and no preference
+			fits = fits && amount <= supply.released(false) // further packets get only what is released, and are never preferred
 		}
 		target[r], supply.free = target[r]+amount, minus(supply.free, amount)
 	}
-	if x.packets += n; fits && x.asks() {
+	x.packets += n
+	if fits && x.needsLoan() {
 		x.target = target
 	}
 	return fits

@@ -8,24 +8,23 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// loanQueue queues the partitions that want to borrow a part of a group's cluster-wide limits. It runs on the leader of the one partition that
-// manages these limits. The zero value is an empty queue. After a change of leader, the partitions ask again.
+// loanQueue holds a Lender's requests, and decides which get a loan. The zero value is an empty queue.
 //
-// Requests are served in order of arrival. Free capacity is reserved for a request until its whole need is covered, so that cheap packets
-// cannot starve an expensive packet. Meanwhile each other partition may keep an equal part of the remaining limit (its "cap"). The cap lets
-// a busy partition reuse its part without asking. If the limit is small, the partitions use it in turns.
+// Requests are served in order of arrival. Whatever becomes free is reserved for a request until its whole need is covered ("saving"), so
+// that cheap packets cannot starve an expensive packet. Meanwhile each other partition may keep an equal part of the remaining limit (its
+// "cap"). The cap lets a busy partition reuse its part without asking. If the limit is small, the partitions use it in turns.
 //
 // The groups that share a limit have one Lender, and so one queue. Each partition of each group is a separate borrower.
 //
 // lender_release.go spreads rate limits and budgets over their periods.
 //
-// These rules apply while all partitions have the same priority. See lender_priorities.go and lender_savers.go for mixed priorities, and
-// lender_turns.go and lender_overdue.go for the shares of tenants and groups.
+// These rules apply while all partitions have the same priority. See lender_priorities.go and lender_savers.go for mixed
+// priorities, and lender_turns.go and lender_overdue.go for the turns of tenants and groups.
 type loanQueue struct {
-	askers []asker
-	turns  priorityTurns
-	savers [repository.Priorities]saver
-	// countsFrom is the first resource that counts in those turns. Several groups have only their shared limit in common.
+	requests []queuedRequest
+	turns    priorityTurns
+	savers   [repository.Priorities]saver
+	// countsFrom is the first resource that counts in the priorities' turns. With several groups, only their shared limit counts.
 	countsFrom int
 	orders     map[contest]*turnOrder
 	plannedAt  time.Duration
@@ -33,15 +32,15 @@ type loanQueue struct {
 	retryIn    time.Duration        // when the next Plan is due, even without a new request
 }
 
-type asker struct {
+type queuedRequest struct {
 	partition repository.PartitionID
 	ShareRequest
 	lastNeed, lastWant repository.Amount     // Need and Want of the partition's latest ticket
 	lastTenants        [ListedTenants]string // likewise
 	bids               []string              // the listed tenants, in the order of their turns
-	next               string                // the listed tenant whose turn it is
-	behind             bool                  // the first of bids, or the group, is new or has been passed by others
-	overdue            bool                  // the first of bids, or the group, is overdue
+	nextTenant         string                // the listed tenant whose turn it is
+	behind             bool                  // nextTenant or the group is new, or others have passed its turn
+	overdue            bool                  // nextTenant or the group is overdue
 	redirected         bool                  // a reply has named another tenant, so the waiting lane is being replaced
 	charged            bool                  // the ticket has used the turns of its tenant and its group
 }
@@ -49,37 +48,37 @@ type asker struct {
 // Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue,
 // unless it resumes an interrupted saving.
 func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
-	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want, lastTenants: q.Tenants}
-	i := slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
+	x := queuedRequest{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want, lastTenants: q.Tenants}
+	i := slices.IndexFunc(l.requests, func(x queuedRequest) bool { return x.partition == p && x.Group == q.Group })
 	if i >= 0 && q.Ticket == 0 {
-		x.lastNeed, x.lastWant, x.lastTenants = l.askers[i].lastNeed, l.askers[i].lastWant, l.askers[i].lastTenants
+		x.lastNeed, x.lastWant, x.lastTenants = l.requests[i].lastNeed, l.requests[i].lastWant, l.requests[i].lastTenants
 	}
 	l.endSavings(&x)
-	if s := &l.savers[q.Priority]; i >= 0 && s.isPassed(&l.askers[i], q.Priority) && !s.isPassed(&x, q.Priority) {
-		l.askers = slices.Insert(slices.Delete(l.askers, i, i+1), 0, x)
+	if s := &l.savers[q.Priority]; i >= 0 && s.isInterrupted(&l.requests[i], q.Priority) && !s.isInterrupted(&x, q.Priority) {
+		l.requests = slices.Insert(slices.Delete(l.requests, i, i+1), 0, x)
 		return
 	}
-	if i >= 0 && l.askers[i].Ticket == q.Ticket {
-		x.charged = l.askers[i].charged
-		l.askers[i] = x
+	if i >= 0 && l.requests[i].Ticket == q.Ticket {
+		x.charged = l.requests[i].charged
+		l.requests[i] = x
 		return
 	}
 	if i >= 0 {
-		l.chargeReusedShare(&l.askers[i])
+		l.chargeReusedShare(&l.requests[i])
 	}
 	l.Remove(q.Group, p)
-	l.askers = append(l.askers, x)
+	l.requests = append(l.requests, x)
 }
 
 // Remove forgets a partition's request for a group.
 func (l *loanQueue) Remove(g repository.GroupID, p repository.PartitionID) {
-	l.askers = slices.DeleteFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == g })
+	l.requests = slices.DeleteFunc(l.requests, func(x queuedRequest) bool { return x.partition == p && x.Group == g })
 }
 
-// Home is the applied state of a group's home: the partition that lends the group's limits to all partitions.
+// Home is what the home's applied state says about one group.
 type Home struct {
 	Group repository.GroupID
-	// Joins is as in the group's settings. A request with another value is not answered, until one of the two has caught up.
+	// Joins counts how often the group has joined or left a shared limit. A request is not answered while its own count differs.
 	Joins uint32
 	// Fairness has the weights of the group's tenants.
 	Fairness repository.Fairness
@@ -115,21 +114,21 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 	elapsed := now - l.plannedAt
 	l.countWaits(now)
 	l.orderByTurns(homes)
-	accounts := l.openAccounts(homes)
-	l.withhold(accounts, elapsed)
-	byPriority := l.hasMixedPriorities(accounts)
+	allotments := l.newAllotments(homes)
+	l.updateReleases(allotments, elapsed)
+	byPriority := l.hasMixedPriorities(allotments)
 	if byPriority {
-		l.serveByPriority(accounts)
+		l.serveByPriority(allotments)
 	} else {
-		serveInOrder(accounts)
+		serveInOrder(allotments)
 	}
-	l.chargeTurns(accounts)
-	l.noteSavers(accounts)
-	settled := setCaps(accounts, byPriority)
-	l.retryIn = nextRelease(accounts)
+	l.chargeTurns(allotments)
+	l.noteSavers(allotments)
+	capsKnown := setCaps(allotments, byPriority)
+	l.retryIn = nextRelease(allotments)
 	var raises []repository.Lend
-	for i := range accounts {
-		x := &accounts[i]
+	for i := range allotments {
+		x := &allotments[i]
 		lend := repository.Lend{Group: x.Group, Partition: x.partition, Loan: x.Loan, Used: x.Used}
 		switch {
 		case x.target != x.share:
@@ -137,7 +136,7 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 				lends = append(lends, lend)
 			}
 			if lend.Want = x.target; !byPriority {
-				l.turns.restart(x.Priority)
+				l.turns.reset(x.Priority)
 			}
 			raises = append(raises, lend)
 			for r, s := range x.stock.supplies {
@@ -146,16 +145,16 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 		case x.changed:
 			lends = append(lends, lend)
 		default:
-			replies = append(replies, x.reply(settled))
+			replies = append(replies, x.reply(capsKnown))
 			x.redirected = x.redirected || x.answer.Tenant != ""
 		}
 	}
 	return append(lends, raises...), replies
 }
 
-// account holds the intermediate results of Plan for one partition.
-type account struct {
-	*asker
+// allotment holds what one call of Plan has worked out for one request.
+type allotment struct {
+	*queuedRequest
 	stock   *stock
 	answer  ShareAnswer
 	changed bool              // true if the request reports returned share, a hold or a debt that the home has not applied yet
@@ -166,33 +165,33 @@ type account struct {
 	packets uint64 // the number of packets for which serveByPriority has taken share
 }
 
-func (x *account) asks() bool { return x.lack != repository.Amount{} }
+func (x *allotment) needsLoan() bool { return x.lack != repository.Amount{} }
 
-func (x *account) isPreferred() bool { return x.behind || x.Priority == repository.PriorityHigh }
+func (x *allotment) isPreferred() bool { return x.behind || x.Priority == repository.PriorityHigh }
 
-func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
+func (x *allotment) isShort() bool { return x.short != [repository.Resources]bool{} }
 
-// openAccounts returns one account for each queued request that belongs to one of the homes. Afterwards the supplies say how much of each
-// limit will be free once all returned loans are recorded.
-func (l *loanQueue) openAccounts(homes []*Home) (accounts []account) {
+// newAllotments returns one allotment for each queued request that belongs to one of the homes. Afterwards the supplies say how
+// much of each limit will be free once all returned loans are recorded.
+func (l *loanQueue) newAllotments(homes []*Home) (allotments []allotment) {
 	stocks := newStocks(homes)
-	for i := range l.askers {
-		if s := stocks[l.askers[i].Group]; s != nil && s.Joins == l.askers[i].Loan.Joins {
-			accounts = append(accounts, openAccount(&l.askers[i], s))
+	for i := range l.requests {
+		if s := stocks[l.requests[i].Group]; s != nil && s.Joins == l.requests[i].Loan.Joins {
+			allotments = append(allotments, newAllotment(&l.requests[i], s))
 		}
 	}
 	for _, h := range homes {
 		stocks[h.Group].noteOverdraft()
 	}
 	for _, h := range homes {
-		stocks[h.Group].payDebts()
+		stocks[h.Group].subtractDebts()
 	}
-	return accounts
+	return allotments
 }
 
-func openAccount(q *asker, s *stock) account {
-	x := account{asker: q, stock: s}
-	s.accounts++
+func newAllotment(q *queuedRequest, s *stock) allotment {
+	x := allotment{queuedRequest: q, stock: s}
+	s.borrowers++
 	loan, reported := s.Account(x.partition)
 	merged := loan
 	merged.Merge(x.Loan)
@@ -207,7 +206,7 @@ func openAccount(q *asker, s *stock) account {
 		if supply.debts += minus(x.share[r], before); !s.isOverdrawn(r) && s.Limit[r] > 0 {
 			supply.free += minus(before, x.share[r])
 		}
-		if s.accounts == 1 {
+		if s.borrowers == 1 {
 			supply.groups++
 		}
 		if x.Need[r] > 0 {
@@ -219,16 +218,16 @@ func openAccount(q *asker, s *stock) account {
 	return x
 }
 
-func serveInOrder(accounts []account) {
-	for i := range accounts {
-		for _, supply := range accounts[i].stock.supplies {
-			if accounts[i].asks() {
+func serveInOrder(allotments []allotment) {
+	for i := range allotments {
+		for _, supply := range allotments[i].stock.supplies {
+			if allotments[i].needsLoan() {
 				supply.unserved++
 			}
 		}
 	}
-	for i := range accounts {
-		if x := &accounts[i]; x.asks() {
+	for i := range allotments {
+		if x := &allotments[i]; x.needsLoan() {
 			x.serve()
 		}
 	}
@@ -236,23 +235,24 @@ func serveInOrder(accounts []account) {
 
 // serve lends the amount that the partition needs, plus a part of the remaining free amount. If too little is free, serve reserves the
 // whole free amount for this partition.
-func (x *account) serve() {
-	relevant := x.noteShortages(&x.lack)
+func (x *allotment) serve() {
+	reservable := x.noteShortages(&x.lack)
 	for r, n := range x.lack {
 		supply := x.stock.supplies[r]
-		if !x.waits() && x.Need[r] > 0 {
-			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), x.spare(r)/supply.unserved))
+		if !x.isShort() && x.Need[r] > 0 {
+			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), x.extraAvailable(r)/supply.unserved))
 			x.target[r] += n
 		}
-		if supply.unserved--; r < relevant {
+		supply.unserved--
+		if r < reservable {
 			supply.free = minus(supply.free, n)
 		}
 	}
 }
 
-// spare returns how much of resource r the partition may borrow for further lanes. Those bypass the Lender's turns, so a contested
-// limit offers none of the few packets that become free at a time.
-func (x *account) spare(r int) uint64 {
+// extraAvailable returns how much of resource r the partition may borrow for lanes other than the waiting one. Such lanes bypass
+// the Lender's turns. So if the limit is contested, they must leave enough for two packets.
+func (x *allotment) extraAvailable(r int) uint64 {
 	s := x.stock.supplies[r]
 	if s.contested {
 		return minus(s.released(false), 2*x.lastNeed[r])
@@ -260,11 +260,11 @@ func (x *account) spare(r int) uint64 {
 	return s.released(false)
 }
 
-// noteShortages records of which limits less than the amount is free. It returns the number of resources that the request may reserve.
-// A group that waits for its own limits may wait for hours, so it must not reserve the limit that it shares with others.
-func (x *account) noteShortages(amount *repository.Amount) (relevant int) {
+// noteShortages marks the limits that cannot supply the amount. The request may reserve only the resources below the returned
+// index. A group that waits for its own limits may wait for hours, so it must not reserve the limit that it shares with others.
+func (x *allotment) noteShortages(amount *repository.Amount) (reservable int) {
 	for r, n := range amount {
-		if r == repository.SetResources && x.waits() {
+		if r == repository.SetResources && x.isShort() {
 			return r
 		}
 		s := x.stock.supplies[r]
@@ -279,45 +279,45 @@ func (x *account) noteShortages(amount *repository.Amount) (relevant int) {
 
 // setCaps writes into each answer how much of each limit the partition may keep (its cap). It reports whether all partitions already know
 // their caps, which means that they have returned all that they can.
-func setCaps(accounts []account, byPriority bool) (settled bool) {
-	for i := range accounts {
-		x := &accounts[i]
+func setCaps(allotments []allotment, byPriority bool) (capsKnown bool) {
+	for i := range allotments {
+		x := &allotments[i]
 		for r, supply := range x.stock.supplies {
 			if x.short[r] {
-				supply.waiters, supply.largest = supply.waiters+1, max(supply.largest, x.Need[r])
+				supply.waiters, supply.largestNeed = supply.waiters+1, max(supply.largestNeed, x.Need[r])
 			}
 		}
 	}
-	settled = true
-	for i := range accounts {
-		x := &accounts[i]
+	capsKnown = true
+	for i := range allotments {
+		x := &allotments[i]
 		x.answer.Cap, x.answer.ByPriority, x.answer.Overdrawn = noCaps(), byPriority, x.stock.overdrawn
 		for r, supply := range x.stock.supplies {
-			if byPriority && supply.waiters > 0 || supply.contested && !x.mayReuse(r, accounts) {
+			if byPriority && supply.waiters > 0 || supply.contested && !x.mayReuse(r, allotments) {
 				x.answer.Cap[r] = 0
 			} else if supply.contested {
 				x.answer.Cap[r] = x.share[r]
 			} else if x.stock.isOverdrawn(r) || supply.waiters > 1 || supply.waiters == 1 && !x.short[r] {
-				x.answer.Cap[r] = minus(x.stock.Limit[r], supply.largest) / supply.groups / x.stock.accounts
+				x.answer.Cap[r] = minus(x.stock.Limit[r], supply.largestNeed) / supply.groups / x.stock.borrowers
 			}
-			settled = settled && !x.mustLearnCap(r)
+			capsKnown = capsKnown && !x.mustLearnCap(r)
 		}
 	}
-	return settled
+	return capsKnown
 }
 
-// reusedPeriod is the longest period of which a new loan can take a noticeable part. A loan takes three entries in the logs.
-const reusedPeriod = 2 * time.Second
+// Contested share may be reused only if its period is at most maxReusePeriod. A new loan (three log entries) is slow for such a period.
+const maxReusePeriod = 2 * time.Second
 
 // mayReuse reports whether the partition may use its share of a contested limit again without a new loan. That is fair only if it has
 // lanes of every tenant that another partition would serve next.
-func (x *account) mayReuse(r int, accounts []account) bool {
+func (x *allotment) mayReuse(r int, allotments []allotment) bool {
 	s := x.stock.supplies[r]
-	if x.stock.Periods[r] > reusedPeriod || repository.Resource(r).IsShared() || s.offered < s.headroom || x.stock.isOverdrawn(r) {
+	if x.stock.Periods[r] > maxReusePeriod || repository.Resource(r).IsShared() || s.freeAtStart < s.headroom || x.stock.isOverdrawn(r) {
 		return false
 	}
-	for i := range accounts {
-		if y := &accounts[i]; y.waits() && (y.Group != x.Group || y.next == "" || !slices.Contains(x.lastTenants[:], y.next)) {
+	for i := range allotments {
+		if y := &allotments[i]; y.isShort() && (y.Group != x.Group || y.nextTenant == "" || !slices.Contains(x.lastTenants[:], y.nextTenant)) {
 			return false
 		}
 	}
@@ -325,14 +325,14 @@ func (x *account) mayReuse(r int, accounts []account) bool {
 }
 
 // mustLearnCap reports whether the partition must be answered now, because it would otherwise keep too much of limit r.
-func (x *account) mustLearnCap(r int) bool {
+func (x *allotment) mustLearnCap(r int) bool {
 	return x.answer.Cap[r] < min(x.Cap[r], x.share[r]) || x.answer.Overdrawn && !x.Overdrawn && x.share[r] > 0
 }
 
-func (x *account) reply(settled bool) Reply {
+func (x *allotment) reply(capsKnown bool) Reply {
 	out := Reply{Caller: Caller{x.Group, x.partition}, ShareAnswer: x.answer}
-	out.Served = x.Ticket != 0 && !x.waits() && out.Tenant == ""
-	if out.Queued = x.waits() && (settled || x.Queued); out.Queued {
+	out.Served = x.Ticket != 0 && !x.isShort() && out.Tenant == ""
+	if out.Queued = x.isShort() && (capsKnown || x.Queued); out.Queued {
 		out.Lacks = repository.Resource(slices.Index(x.short[:], true))
 	}
 	out.Due = x.Last || out.Served || out.Tenant != "" || out.Turn > x.Priority || out.Queued && (!x.Queued || out.Lacks != x.Lacks) || HasNews(&out.Loan, &x.Loan)

@@ -9,24 +9,24 @@ import (
 )
 
 // Half of a rate limit or budget is free for bursts. The Lender withholds the other half, and releases it evenly over the limit's period.
-// So a flood never leaves the others waiting for a whole period: at every moment some part is released, or stops counting.
-// An urgent packet and a tenant that is behind its turn are "preferred", and may take a quarter of the withheld amount early.
+// So a flood never makes the others wait for a whole period: at every moment, some amount is released or some earlier use expires. A
+// request is "preferred" if its priority is high, or its tenant or group is behind its turn. It may take a quarter of what is withheld.
 //
-// When a burst stops counting, its amount is withheld again. A flood therefore settles into an even flow. Turns can share such a flow,
-// whereas a tenant whose repositories are busy would miss a burst.
+// When a burst's use expires, its amount is withheld again. A flood therefore becomes an even flow. The tenants can take turns at
+// an even flow, whereas a tenant would miss a burst while its repositories are leased.
 
 const (
-	// The "slack" is the free amount that is not withheld again. It is at most one of slackParts of the limit, or what the limit allows
-	// in slackTime. While tenants or groups compete for a rate limit, loans use the slack up, and it returns at slackSpeed times the even
-	// flow. That also smooths a slow burst. A budget has no such rule, because refunds may let its loans add up to far more than the limit.
+	// The "slack" is how much may be free before the Lender withholds again: limit/slackParts, the even flow of slackTime, or twice the
+	// largest lack, whichever is most. While tenants or groups compete for a rate limit, loans use the slack up, and it grows back at
+	// slackSpeed times the even flow. That smooths slow bursts too. Budgets are exempt: with refunds, loans can far exceed the limit.
 	slackParts = 32
 	slackTime  = 100 * time.Millisecond
 	slackSpeed = 1.3
-	// A tenant that is behind its turn probably has few repositories, and will ask again when a lease ends. So one packet's need stays free
-	// for headroomTime, unless that is more than one of headroomParts of the limit.
+	// A tenant that is behind its turn probably has few repositories, and will ask again when a lease ends. So "headroom" for at
+	// least one packet stays free for headroomTime, unless that packet needs more than limit/headroomParts.
 	headroomTime  = time.Second
 	headroomParts = 16
-	// strictPart is the part of the withheld amount that preferred requests must leave too.
+	// strictPart is the fraction of the withheld amount that not even a preferred request may take.
 	strictPart = 0.75
 )
 
@@ -36,19 +36,19 @@ type limitKey struct {
 	resource int
 }
 
-// release is the state of a rate limit or budget. It is zero for the other limits.
-type release struct {
+// releaseState says how much of a rate limit or budget is withheld. It is zero for the other limits.
+type releaseState struct {
 	withheld, slack float64
 	perSecond       float64
 	half, headroom  uint64
 }
 
-// withhold updates the release of each rate limit and budget. elapsed is the time since the last Plan.
-func (l *loanQueue) withhold(accounts []account, elapsed time.Duration) {
+// updateReleases updates the release of each rate limit and budget. elapsed is the time since the last Plan.
+func (l *loanQueue) updateReleases(allotments []allotment, elapsed time.Duration) {
 	before := l.supplies
 	l.supplies = map[limitKey]*supply{}
-	for i := range accounts {
-		x := &accounts[i]
+	for i := range allotments {
+		x := &allotments[i]
 		for r, s := range x.stock.supplies {
 			key, period, limit := limitKey{x.Group, r}, x.stock.Periods[r], x.stock.Limit[r]
 			if repository.Resource(r).IsShared() {
@@ -63,8 +63,8 @@ func (l *loanQueue) withhold(accounts []account, elapsed time.Duration) {
 			for _, saver := range l.savers {
 				s.largestLack = max(s.largestLack, saver.need[r])
 			}
-			mixedAt, behindAt := l.contestTimes(key.group)
-			s.contested = mixedAt != 0 && l.plannedAt-mixedAt < period
+			contestedAt, behindAt := l.contestTimes(key.group)
+			s.contested = contestedAt != 0 && l.plannedAt-contestedAt < period
 			if s.largestLack <= limit/headroomParts && behindAt != 0 && l.plannedAt-behindAt < headroomTime {
 				s.headroom = max(s.largestLack, limit/slackParts)
 			}
@@ -91,11 +91,11 @@ func (s *supply) advance(limit uint64, period, elapsed time.Duration, usesSlack 
 	}
 }
 
-// noteLoan counts a loan against the slack. A burst leaves a debt of one packet at most.
+// noteLoan subtracts a loan from the slack. The slack stays at -1 or more, so a burst is not repaid later.
 func (s *supply) noteLoan(n uint64) { s.slack = max(s.slack-float64(n), -1) }
 
-// unavailable returns how much a request must leave free.
-func (s *supply) unavailable(preferred bool) float64 {
+// mustStayFree returns how much a request must leave free.
+func (s *supply) mustStayFree(preferred bool) float64 {
 	if preferred {
 		return s.withheld * strictPart
 	}
@@ -104,7 +104,7 @@ func (s *supply) unavailable(preferred bool) float64 {
 
 // released returns how much a request may borrow.
 func (s *supply) released(preferred bool) uint64 {
-	return minus(s.free, uint64(math.Ceil(s.unavailable(preferred))))
+	return minus(s.free, uint64(math.Ceil(s.mustStayFree(preferred))))
 }
 
 // allows reports whether n may be lent. While at most half of the limit is used, n only has to be free.
@@ -112,20 +112,20 @@ func (s *supply) allows(n uint64, preferred bool) bool {
 	return n <= s.released(preferred) || n <= s.free && s.free >= s.half
 }
 
-// untilReleased returns a time before which the release does not cover n. It is 0 if earlier grants must stop counting first.
+// untilReleased returns how long to wait before checking whether n is released. It returns 0 if only expiring use can free n.
 func (s *supply) untilReleased(n uint64, preferred bool) time.Duration {
 	if n > s.free || s.withheld == 0 {
 		return 0
 	}
-	seconds := min((s.unavailable(preferred)-float64(s.free-n))/s.perSecond, auditEvery.Seconds())
+	seconds := min((s.mustStayFree(preferred)-float64(s.free-n))/s.perSecond, auditEvery.Seconds())
 	return max(time.Duration(seconds*float64(time.Second))+time.Millisecond, MinRateWait)
 }
 
 // nextRelease returns the time after which a release may serve a request that waits. It is at most auditEvery.
-func nextRelease(accounts []account) time.Duration {
+func nextRelease(allotments []allotment) time.Duration {
 	wait := auditEvery
-	for i := range accounts {
-		for _, s := range accounts[i].stock.supplies {
+	for i := range allotments {
+		for _, s := range allotments[i].stock.supplies {
 			wait = min(wait, cmp.Or(s.retryIn, wait))
 		}
 	}

@@ -8,25 +8,25 @@ import (
 
 // supply is the state of one limit during loanQueue.Plan.
 type supply struct {
-	free      uint64 // what is neither lent nor reserved
-	offered   uint64 // the value of free before the first request was served
-	debts     uint64 // reported use that the home has not applied yet
-	groups    uint64 // the groups that borrow the limit
-	unserved  uint64 // the partitions that ask for more and are still to be served
-	waiters   uint64 // those for which too little is free
-	largest   uint64 // the largest need of such a partition
-	contested bool   // several tenants or groups have work, so a partition keeps its share only if mayReuse says so
+	free        uint64 // what is neither lent nor reserved
+	freeAtStart uint64 // the value of free before the first request was served
+	debts       uint64 // reported use that the home has not applied yet
+	groups      uint64 // the number of groups that borrow the limit
+	unserved    uint64 // the number of partitions that need a loan and are still to be served
+	waiters     uint64 // the number of partitions for which too little is free
+	largestNeed uint64 // the largest need of such a partition
+	contested   bool   // several tenants or groups have work, so a partition keeps its share only if mayReuse says so
 
-	largestLack uint64        // of any request
+	largestLack uint64        // the largest lack of any request or saver
 	retryIn     time.Duration // when the release covers the first request that waits, or 0
-	release
+	releaseState
 }
 
-// stock is what a Lender can lend to one group. The groups of a pool have the same supplies for their shared limit.
+// stock holds the supplies from which a Lender lends to one group. The groups of a pool point to the same supplies for their shared limit.
 type stock struct {
 	*Home
-	supplies [repository.Resources]*supply
-	accounts uint64 // the group's partitions that borrow
+	supplies  [repository.Resources]*supply
+	borrowers uint64 // the number of the group's partitions that have a request
 	// overdrawn also covers reports of overuse that are not applied yet, so that the other partitions stop sooner.
 	overdrawn bool
 }
@@ -52,9 +52,9 @@ func (s *stock) noteOverdraft() {
 	}
 }
 
-func (s *stock) payDebts() {
+func (s *stock) subtractDebts() {
 	for _, supply := range s.supplies {
 		supply.free, supply.debts = minus(supply.free, supply.debts), 0
-		supply.offered = supply.free
+		supply.freeAtStart = supply.free
 	}
 }

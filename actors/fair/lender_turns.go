@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// In a group with tenants, the partitions must not use the limits in turn: a tenant with repositories in one partition would get only a
-// part of that partition's turns. So each request lists the tenants that wait in the partition, and the Lender keeps their turns.
+// In a group with tenants, turns among the partitions would be unfair: a tenant with repositories in one partition would get only some of
+// that partition's turns. So each request lists the tenants that wait in its partition, and the Lender tracks the tenants' turns.
 //
 // The tenant with the earliest turn gets the first place in the queue, in one of the partitions that list it. If the lane that waits
 // there belongs to another tenant, the answer names the tenant, and the partition asks again for that tenant's lane. Requests exchange
@@ -33,8 +33,8 @@ type contest struct {
 	priority repository.Priority
 }
 
-// entry returns the names for which a request takes part in the contest, and the first resource that counts towards its cost.
-func (c contest) entry(x *asker) (names []string, from int) {
+// entrants returns the tenants or the group that a request enters in the contest, and the first resource that counts towards its cost.
+func (c contest) entrants(x *queuedRequest) (names []string, from int) {
 	switch {
 	case x.Ticket == 0 || x.charged:
 		return nil, 0
@@ -55,10 +55,10 @@ type turnOrder struct {
 	servedTurns
 	turns map[string]float64 // the next turn of each tenant or group
 
-	unserved map[string]bool // those that have had no loan yet
-	lastName string          // of the latest bid
-	mixedAt  time.Duration   // when two different names last followed each other
-	behindAt time.Duration   // when a loan last went to a name whose turn others had passed
+	unserved    map[string]bool // the tenants or groups that have had no loan yet
+	lastName    string          // the tenant or group of the latest bid
+	contestedAt time.Duration   // when two successive bids last came from different tenants or groups
+	behindAt    time.Duration   // when a loan last went to a tenant or group whose turn others had passed
 
 	// These fields are for lender_overdue.go.
 	first  string             // the first tenant or group that waited in the last Plan
@@ -68,16 +68,16 @@ type turnOrder struct {
 
 // orderByTurns moves the requests of the groups and tenants with the earliest turns to the front.
 func (l *loanQueue) orderByTurns(homes []*Home) {
-	for i := range l.askers {
-		l.askers[i].overdue, l.askers[i].behind = false, false
+	for i := range l.requests {
+		l.requests[i].overdue, l.requests[i].behind = false, false
 	}
 	for r := range repository.Priority(repository.Priorities) {
 		if len(homes) > 1 {
 			l.rearrange(contest{ofGroups: true, priority: r}, repository.Fairness{})
 		}
 	}
-	for i := range l.askers {
-		l.askers[i].next, l.askers[i].bids = "", nil
+	for i := range l.requests {
+		l.requests[i].nextTenant, l.requests[i].bids = "", nil
 	}
 	for _, h := range homes {
 		for r := range repository.Priority(repository.Priorities) {
@@ -86,16 +86,16 @@ func (l *loanQueue) orderByTurns(homes []*Home) {
 	}
 }
 
-// bid is a request's claim to a turn of its group, or of one of its tenants.
+// bid says that a request could use a turn of its group, or of one of its tenants.
 type bid struct {
 	place int // in loanQueue.askers
 	name  string
 	turn  float64
 }
 
-// A tenant's first turn is half a round away, so it precedes the next turn of a tenant that was just served. First turns move the
-// virtual time more slowly: it takes newcomersPerRound of them to move it by a round.
-const newcomersPerRound = 3
+// A "cycle" is the virtual time between two turns of a tenant. A new tenant's first turn is half a cycle away, so it precedes the
+// next turn of a tenant that was just served. It takes newcomersPerCycle first turns to advance the virtual time by one cycle.
+const newcomersPerCycle = 3
 
 // overdueTurn precedes all other turns.
 const overdueTurn = -1
@@ -103,9 +103,9 @@ const overdueTurn = -1
 // rearrange sorts a contest's requests by their earliest bids.
 func (l *loanQueue) rearrange(c contest, weights repository.Fairness) {
 	var places []int
-	for i := range l.askers {
-		if x := &l.askers[i]; x.Priority == c.priority && (c.ofGroups || x.Group == c.group) {
-			if names, _ := c.entry(x); len(names) > 0 {
+	for i := range l.requests {
+		if x := &l.requests[i]; x.Priority == c.priority && (c.ofGroups || x.Group == c.group) {
+			if names, _ := c.entrants(x); len(names) > 0 {
 				places, x.bids = append(places, i), nil
 			}
 		}
@@ -121,33 +121,33 @@ func (l *loanQueue) rearrange(c contest, weights repository.Fairness) {
 	}
 	l.orders[c].weights = weights
 	var order []int
-	for _, b := range l.orders[c].collectBids(c, l.askers, places) {
-		x, o := &l.askers[b.place], l.orders[c]
+	for _, b := range l.orders[c].collectBids(c, l.requests, places) {
+		x, o := &l.requests[b.place], l.orders[c]
 		if o.lastName != "" && o.lastName != b.name {
-			o.mixedAt = l.plannedAt
+			o.contestedAt = l.plannedAt
 		}
 		o.lastName = b.name
 		if x.bids = append(x.bids, b.name); len(x.bids) == 1 {
-			x.next, x.overdue, order = b.name, x.overdue || b.turn == overdueTurn, append(order, b.place)
+			x.nextTenant, x.overdue, order = b.name, x.overdue || b.turn == overdueTurn, append(order, b.place)
 			x.behind = x.behind || b.turn < o.now || o.unserved[b.name]
 		}
 	}
-	sorted := make([]asker, len(order))
+	sorted := make([]queuedRequest, len(order))
 	for i, at := range order {
-		sorted[i] = l.askers[at]
+		sorted[i] = l.requests[at]
 	}
 	for i, at := range places {
-		l.askers[at] = sorted[i]
+		l.requests[at] = sorted[i]
 	}
 }
 
-// collectBids returns the bids, earliest first. A name that several partitions list bids its next turn in the first of them, the turn
-// after that in the second, and so on.
-func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids []bid) {
+// collectBids returns the bids, earliest first, and gives each new tenant or group its first turn. If several partitions list a
+// tenant, the first of them bids its next turn, the second the turn after that, and so on.
+func (o *turnOrder) collectBids(c contest, requests []queuedRequest, places []int) (bids []bid) {
 	next := map[string]float64{}
 	for _, at := range places {
-		x := &askers[at]
-		names, from := c.entry(x)
+		x := &requests[at]
+		names, from := c.entrants(x)
 		for _, name := range names {
 			if _, drawn := o.turns[name]; !drawn {
 				o.turns[name], o.unserved[name] = o.now+o.step(name, 1)/2, true
@@ -175,24 +175,24 @@ func (o *turnOrder) step(name string, cost uint64) float64 {
 	return float64(cost) / float64(o.weights.WeightOf(name))
 }
 
-const keptRounds = 2
+const keptCycles = 2
 
-// charge counts a loan, and sets the next turn. Loans are not served strictly in turn, because a partition is missing from the queue
-// during each grant, and a tenant during the leases of its repositories. So a tenant keeps its place if it is one round behind.
-// Beyond that it makes up for the last keptLeases loans, but for no more than keptRounds rounds.
+// charge counts a loan, and sets the next turn. Loans are not served strictly in turn, because a partition is missing from the
+// queue during each grant, and a tenant during the leases of its repositories. So a tenant keeps its place if it is up to one cycle
+// behind. If it is further behind, it catches up on at most keptLeases loans and keptCycles cycles.
 func (o *turnOrder) charge(name string, cost uint64, at time.Duration) {
 	if o.turns[name] < o.now {
 		o.behindAt = at
 	}
 	turn := o.turns[name]
 	if o.unserved[name] {
-		o.serve(min(turn, o.now+o.step(name, 1)/newcomersPerRound))
+		o.recordServed(min(turn, o.now+o.step(name, 1)/newcomersPerCycle))
 	} else {
-		o.serve(turn)
+		o.recordServed(turn)
 	}
 	delete(o.unserved, name)
 	if o.now-turn > float64(cost) {
-		turn = max(turn, o.earliest(), o.now-float64(keptRounds*cost))
+		turn = max(turn, o.oldestKept(), o.now-float64(keptCycles*cost))
 	}
 	o.turns[name] = turn + o.step(name, cost)
 	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
@@ -200,43 +200,44 @@ func (o *turnOrder) charge(name string, cost uint64, at time.Duration) {
 	}
 }
 
-// chargeTurns counts each new loan against the shares of its tenant and its group. A loan for the wrong tenant's lane is held back
+// chargeTurns counts each new loan in the turns of its tenant and its group. A loan for the wrong tenant's lane is deferred
 // instead: the amount stays reserved until the partition has asked again.
-func (l *loanQueue) chargeTurns(accounts []account) {
-	behind := map[contest]bool{}
-	for i := range accounts {
-		x := &accounts[i]
-		if x.charged || !x.asks() { // a request lacks nothing while the grant that will use its share is still in flight
+func (l *loanQueue) chargeTurns(allotments []allotment) {
+	hasEarlier := map[contest]bool{}
+	for i := range allotments {
+		x := &allotments[i]
+		if x.charged || !x.needsLoan() { // a request lacks nothing while the grant that will use its share is still in flight
 			continue
 		}
 		l.noteFirst(x)
 		key := contest{group: x.Group, priority: x.Priority}
 		switch {
-		case x.waits() && (behind[key] || x.next == ""): // its tenant may change several times before its turn comes
+		case x.isShort() && (hasEarlier[key] || x.nextTenant == ""): // its tenant may change several times before its turn comes
 			continue
 		case x.isForWrongTenant():
-			x.target, x.answer.Tenant = x.share, x.next
-		case !x.waits():
-			if x.charged = true; x.next != "" {
-				l.orders[key].charge(x.next, x.lentCost(0), l.plannedAt)
+			x.target, x.answer.Tenant = x.share, x.nextTenant
+		case !x.isShort():
+			x.charged = true
+			if x.nextTenant != "" {
+				l.orders[key].charge(x.nextTenant, x.lentCost(0), l.plannedAt)
 			}
 			if o := l.orders[contest{ofGroups: true, priority: x.Priority}]; o != nil {
 				o.charge(groupName(x.Group), x.lentCost(repository.SetResources), l.plannedAt)
 			}
 		}
-		behind[key] = true
+		hasEarlier[key] = true
 	}
 }
 
 // isForWrongTenant reports whether the waiting lane is not that of the tenant whose turn it is. After a reply has named another tenant, the
 // lane is unknown until the next request. A loan would then use one tenant's turn for another tenant's packet.
-func (x *account) isForWrongTenant() bool {
-	return !x.charged && (x.redirected || x.next != x.Tenants[0])
+func (x *allotment) isForWrongTenant() bool {
+	return !x.charged && (x.redirected || x.nextTenant != x.Tenants[0])
 }
 
 // chargeReusedShare counts a wait that has ended without a loan: the partition has reused a share of its own. Otherwise the
 // turns would stand still, and each answer would name the same tenants.
-func (l *loanQueue) chargeReusedShare(x *asker) {
+func (l *loanQueue) chargeReusedShare(x *queuedRequest) {
 	o := l.orders[contest{group: x.Group, priority: x.Priority}]
 	if o != nil && x.Ticket != 0 && !x.charged && x.Tenants[0] != "" && x.Queued {
 		o.charge(x.Tenants[0], slices.Max(x.Need[:]), l.plannedAt)
@@ -245,20 +246,20 @@ func (l *loanQueue) chargeReusedShare(x *asker) {
 
 // lentCost returns the cost of the waiting lane's packets that the loan covers, in the resources from the given one on. Without a
 // budget, each packet costs 1.
-func (x *account) lentCost(from int) (cost uint64) {
+func (x *allotment) lentCost(from int) (cost uint64) {
 	for r := from; r < repository.Resources; r++ {
 		cost = max(cost, min(minus(x.target[r], x.Used[r]), x.Need[r]*x.Packets))
 	}
 	return max(cost, 1)
 }
 
-// contestTimes returns two times for a group's limits, or with 0 for a shared limit: when different tenants or groups last competed, and
-// when a loan last went to one that had missed its turn.
-func (l *loanQueue) contestTimes(g repository.GroupID) (mixedAt, behindAt time.Duration) {
+// contestTimes returns when different tenants or groups last competed for the limits of group g, and when a loan last went to one
+// that had missed its turn. Group 0 stands for the shared limit.
+func (l *loanQueue) contestTimes(g repository.GroupID) (contestedAt, behindAt time.Duration) {
 	for c, o := range l.orders {
 		if g == 0 || c.group == g {
-			mixedAt, behindAt = max(mixedAt, o.mixedAt), max(behindAt, o.behindAt)
+			contestedAt, behindAt = max(contestedAt, o.contestedAt), max(behindAt, o.behindAt)
 		}
 	}
-	return mixedAt, behindAt
+	return contestedAt, behindAt
 }

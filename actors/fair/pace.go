@@ -8,16 +8,14 @@ import (
 )
 
 const (
-	// rateBurst is how long unused tokens accumulate. It covers a session's wake-up, and is short
-	// compared with a second.
+	// rateBurst is how long unused tokens accumulate. It is long enough for a session to wake up, and much less than a second.
 	rateBurst = 100 * time.Millisecond
-	// MinRateWait is the shortest wait for tokens, so that a high limit is not handed out packet by
-	// packet.
+	// MinRateWait is the shortest wait for tokens, so that a high limit is not handed out packet by packet.
 	MinRateWait = 10 * time.Millisecond
 )
 
-// PacedRate returns the group's rate limit if the limit's period is at most one second. Otherwise it returns 0. Only the
-// Lender spreads a limit with a longer period, and it allows a burst.
+// PacedRate returns the group's rate limit if the limit's period is at most one second. Otherwise it returns 0. A limit with a
+// longer period is spread only by the Lender, which allows a burst.
 func PacedRate(c *repository.GroupConfig) uint64 {
 	own := c.OwnLimits()
 	if limit := own[own.Shortest(repository.ResourcePackets)]; limit.Period <= 1000 {

@@ -6,26 +6,26 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// A tenant that has reached one of its limits is "parked". Its lanes stay in the window and keep their order, but they
-// do not count as ready, and none is in the order of turns. So the tenant costs the others nothing.
+// A tenant is parked while it is paused, held or at one of its limits. Its lanes stay in the window and keep their order. But they
+// do not count as ready, and are not in laneQueue.order. So the tenant does not delay the others.
 
 // Park returns a taken lane like Put, and parks its tenant. The lane belongs to that tenant from now on, and is no
 // longer promoted. Return several lanes in reverse order. Park returns the highest priority of the tenant's lanes.
 func (w *ReadyWindow) Park(l *ReadyLane, tenant string) (highest repository.Priority) {
 	newTenant := ""
-	if l.again != nil && l.again.Tenant != tenant { // a packet has named another tenant meanwhile
-		newTenant = l.again.Tenant
+	if l.pendingEvent != nil && l.pendingEvent.Tenant != tenant { // a packet has named another tenant meanwhile
+		newTenant = l.pendingEvent.Tenant
 	}
-	l.catchUp()
+	l.applyPendingEvent()
 	l.Tenant, l.Turn, l.newTenant = tenant, max(l.Turn, 0), newTenant
 	w.park(tenant)
 	w.queues[l.Priority].pushFront(l)
-	w.followTenant(l)
-	return w.highestOf(tenant)
+	w.leaveParkedTenant(l)
+	return w.highestPriorityOf(tenant)
 }
 
-// ParkTenant parks a tenant without a taken lane. If the given repository is ready but promoted, or has the turns of a former
-// tenant, its lane is parked too. ParkTenant returns the highest priority of the tenant's lanes, and whether that lane was promoted.
+// ParkTenant parks a tenant without a taken lane. If the given repository's lane is ready, but promoted or queued under another tenant, it
+// is parked too. ParkTenant returns the highest priority of the tenant's lanes, and whether that repository's lane was promoted.
 func (w *ReadyWindow) ParkTenant(tenant, repo string) (highest repository.Priority, promoted bool) {
 	if l := w.lanes[repo]; l != nil && l.state == laneReady && l.Tenant != tenant {
 		promoted = l.IsPromoted()
@@ -33,28 +33,28 @@ func (w *ReadyWindow) ParkTenant(tenant, repo string) (highest repository.Priori
 		return w.Park(l, tenant), promoted
 	}
 	w.park(tenant)
-	return w.highestOf(tenant), false
+	return w.highestPriorityOf(tenant), false
 }
 
 func (w *ReadyWindow) park(tenant string) {
 	if !w.parked[tenant] {
 		w.setParked(tenant, true)
 		for _, l := range w.LanesOf(tenant) {
-			w.followTenant(l)
+			w.leaveParkedTenant(l)
 		}
 	}
 }
 
-func (w *ReadyWindow) highestOf(tenant string) (r repository.Priority) {
+func (w *ReadyWindow) highestPriorityOf(tenant string) (r repository.Priority) {
 	for r < repository.PriorityLow && w.queues[r].tenants[tenant] == nil {
 		r++
 	}
 	return r
 }
 
-// followTenant moves a ready lane to its new tenant if its present tenant is parked. It could otherwise wait for hours
+// leaveParkedTenant moves a ready lane to its new tenant if its present tenant is parked. It could otherwise wait for hours
 // for a limit that no longer applies to it.
-func (w *ReadyWindow) followTenant(l *ReadyLane) {
+func (w *ReadyWindow) leaveParkedTenant(l *ReadyLane) {
 	if l.newTenant != "" && w.parked[l.Tenant] {
 		q := &w.queues[l.Priority]
 		q.remove(l)

@@ -14,7 +14,7 @@ type Want struct {
 	Variant bool
 	// OldestFirst means that the partitions do not take turns: the lane that has waited longest goes first.
 	OldestFirst bool
-	// Prefers names the lanes to take first among the next few. It may be nil.
+	// Prefers reports whether a lane may pass the few lanes before it. It may be nil.
 	Prefers func(repo string) bool
 }
 
@@ -22,8 +22,8 @@ type Want struct {
 type Pick struct {
 	Window    *Window
 	Lane      *ReadyLane
-	usedTurn  bool // of its priority
-	continues bool // it is from Continue
+	usedTurn  bool // the pick has used a turn of its priority
+	continues bool // Continue has made the pick
 }
 
 // Pick appends the next lanes to dst. It divides them among the priorities, and then among the tenants or the partitions.
@@ -34,8 +34,8 @@ func (s *Scheduler) Pick(want Want, dst []Pick, now Time) []Pick {
 	if want.Variant {
 		return s.pickForVariant(want.Lanes, dst, now)
 	}
-	if s.promoted > 0 {
-		return s.earliestTurn(repository.PriorityHigh, false).take(repository.PriorityHigh, 1, &want, dst, now)
+	if s.promotedWindows > 0 {
+		return s.earliestWindow(repository.PriorityHigh, false).take(repository.PriorityHigh, 1, &want, dst, now)
 	}
 	for _, x := range s.splitByPriority(want.Lanes) {
 		if want.OldestFirst || s.cfg.FairBy != "" {
@@ -47,7 +47,7 @@ func (s *Scheduler) Pick(want Want, dst []Pick, now Time) []Pick {
 	return dst
 }
 
-// splitByPriority divides up to n lanes among the priorities. A priority that is alone uses no turns.
+// splitByPriority divides up to n lanes among the priorities. If only one priority has lanes, it uses no turns.
 func (s *Scheduler) splitByPriority(n int) []PriorityShare {
 	if only := slices.Index(s.ready[:], s.Ready()); only >= 0 {
 		s.priorityShares = append(s.priorityShares[:0], PriorityShare{repository.Priority(only), min(n, s.ready[only])})
@@ -64,12 +64,12 @@ func (s *Scheduler) splitByPriority(n int) []PriorityShare {
 func (s *Scheduler) pickEvenly(x PriorityShare, want *Want, dst []Pick, now Time) []Pick {
 	r, active := x.Priority, 0
 	for _, w := range s.windows {
-		active += min(w.counted[r], 1)
+		active += min(w.pickable[r], 1)
 	}
 	for left := x.Lanes; left > 0 && s.ready[r] > 0; {
 		s.nextWindow[r] = (s.nextWindow[r] + 1) % len(s.windows)
-		if w := s.windows[s.nextWindow[r]]; w.counted[r] > 0 {
-			n := min(left, w.counted[r], (x.Lanes+active-1)/active)
+		if w := s.windows[s.nextWindow[r]]; w.pickable[r] > 0 {
+			n := min(left, w.pickable[r], (x.Lanes+active-1)/active)
 			dst, left = w.take(r, n, want, dst, now), left-n
 		}
 	}
@@ -80,19 +80,19 @@ func (s *Scheduler) pickEvenly(x PriorityShare, want *Want, dst []Pick, now Time
 func (s *Scheduler) pickInTurn(x PriorityShare, want *Want, dst []Pick, now Time) []Pick {
 	from := len(dst)
 	for n := 0; n < x.Lanes && s.ready[x.Priority] > 0; n++ {
-		dst = s.earliestTurn(x.Priority, want.OldestFirst).take(x.Priority, 1, want, dst, now)
+		dst = s.earliestWindow(x.Priority, want.OldestFirst).take(x.Priority, 1, want, dst, now)
 	}
-	// The grants of one partition are prepared together. Only the last few picks can lack credit, so their order hardly matters.
+	// The grants of one partition are prepared together. The order hardly matters: the worker's credit covers all but the last few.
 	slices.SortStableFunc(dst[from:], func(a, b Pick) int { return cmp.Compare(a.Window.partition, b.Window.partition) })
 	return dst
 }
 
-// earliestTurn returns the window whose first lane of a priority has the lowest turn. Among equal turns, as those of new tenants are, the
-// lane that has waited longest goes first. With oldestFirst it also does if one tenant has all lanes, which turns would only mix.
-func (s *Scheduler) earliestTurn(r repository.Priority, oldestFirst bool) *Window {
+// earliestWindow returns the window whose first lane of priority r has the lowest turn. In a tie, as between new tenants, the
+// oldest lane wins. If oldestFirst is set and all lanes belong to one tenant, turns are ignored and the oldest lane wins.
+func (s *Scheduler) earliestWindow(r repository.Priority, oldestFirst bool) *Window {
 	var earliest, oldest Pick
 	for _, w := range s.windows {
-		if w.counted[r] == 0 {
+		if w.pickable[r] == 0 {
 			continue
 		}
 		q := &w.queues[r]
@@ -100,7 +100,7 @@ func (s *Scheduler) earliestTurn(r repository.Priority, oldestFirst bool) *Windo
 		if best := earliest.Lane; best == nil || l.Turn < best.Turn || l.Turn == best.Turn && l.indexMs < best.indexMs {
 			earliest = Pick{Window: w, Lane: l}
 		}
-		oldestFirst = oldestFirst && q.alone == 0 && len(q.tenants) == 1 && l.Tenant == cmp.Or(oldest.Lane, l).Tenant
+		oldestFirst = oldestFirst && q.tenantless == 0 && len(q.tenants) == 1 && l.Tenant == cmp.Or(oldest.Lane, l).Tenant
 		if oldest.Lane == nil || l.indexMs < oldest.Lane.indexMs {
 			oldest = Pick{Window: w, Lane: l}
 		}
@@ -113,9 +113,10 @@ func (s *Scheduler) earliestTurn(r repository.Priority, oldestFirst bool) *Windo
 
 // take appends up to n lanes of a priority to dst. The lane that has waited for the group's limits goes first.
 func (w *Window) take(r repository.Priority, n int, want *Want, dst []Pick, now Time) []Pick {
-	if b := w.borrower; b != nil && b.book.served.Repo != "" && !w.s.routes(b.book.served.Repo) {
-		if l, ok := w.Claim(b.book.served.Repo, r); ok {
-			if dst, n = append(dst, w.picked(l, true)), n-1; l.Priority != r {
+	if b := w.borrower; b != nil && b.ledger.served.Repo != "" && !w.s.routes(b.ledger.served.Repo) {
+		if l, ok := w.Claim(b.ledger.served.Repo, r); ok {
+			dst, n = append(dst, w.markPicked(l, true)), n-1
+			if l.Priority != r {
 				w.s.priorities.Refund(r)
 			}
 		}
@@ -126,7 +127,7 @@ func (w *Window) take(r repository.Priority, n int, want *Want, dst []Pick, now 
 			break
 		}
 		if p := (Pick{Window: w, Lane: l, usedTurn: true}); !p.Divert() {
-			dst = append(dst, w.picked(l, true))
+			dst = append(dst, w.markPicked(l, true))
 		}
 	}
 	x := w.recount()
@@ -134,9 +135,9 @@ func (w *Window) take(r repository.Priority, n int, want *Want, dst []Pick, now 
 	return dst
 }
 
-func (w *Window) picked(l *ReadyLane, usedTurn bool) Pick {
-	if b := w.borrower; b != nil && b.book.served.Repo == l.Repo {
-		b.book.picked = true
+func (w *Window) markPicked(l *ReadyLane, usedTurn bool) Pick {
+	if b := w.borrower; b != nil && b.ledger.served.Repo == l.Repo {
+		b.ledger.picked = true
 	}
 	return Pick{Window: w, Lane: l, usedTurn: usedTurn}
 }
@@ -161,11 +162,12 @@ func (w *Window) PickAhead(repo string) (p Pick, ok bool) {
 
 // Skip ends the pick of a lane whose Preview is not ready.
 func (p Pick) Skip(x *Preview, nowMs int64) {
-	switch p.returnTurn(); {
+	p.refundTurn()
+	switch {
 	case x.Err != nil:
-		p.delay(nowMs + refusedGrantDelayMs)
+		p.dropUntil(nowMs + refusedGrantDelayMs)
 	case x.ReadyMs > nowMs:
-		p.delay(x.ReadyMs)
+		p.dropUntil(x.ReadyMs)
 	default:
 		p.Drop()
 	}
@@ -173,7 +175,8 @@ func (p Pick) Skip(x *Preview, nowMs int64) {
 
 // PutBack returns a lane that is still ready to its place. Return several lanes in reverse order.
 func (p Pick) PutBack() {
-	if p.returnTurn(); p.Window.routeToVariant(p.Lane.Repo, p.Lane.Tenant, p.Lane.Priority) {
+	p.refundTurn()
+	if p.Window.routeToVariant(p.Lane.Repo, p.Lane.Tenant, p.Lane.Priority) {
 		p.Drop()
 		return
 	}
@@ -181,45 +184,44 @@ func (p Pick) PutBack() {
 	p.end()
 }
 
-// Drop ends the pick of a lane that is leased or empty. An event brings it back.
+// Drop ends the pick of a lane that is leased or empty. A later event adds the lane to the window again.
 func (p Pick) Drop() {
 	p.Window.Drop(p.Lane)
 	p.end()
 }
 
-func (p Pick) delay(readyMs int64) {
+func (p Pick) dropUntil(readyMs int64) {
 	p.Window.DropUntil(p.Lane, readyMs)
 	p.end().Page = true
 }
 
-// end frees the share that is still set aside for the lane, because it got no grant.
+// end updates the counts. If the lane got no grant, it also frees the share that was set aside for the lane.
 func (p Pick) end() *Effects {
 	x := p.Window.recount()
-	if b := p.Window.borrower; b != nil && b.book.picked && b.book.EndTurn(p.Lane.Repo) {
+	if b := p.Window.borrower; b != nil && b.ledger.picked && b.ledger.EndTurn(p.Lane.Repo) {
 		x.Step = true
 	}
 	return x
 }
 
-func (p Pick) returnTurn() {
+func (p Pick) refundTurn() {
 	if p.usedTurn {
 		p.Window.s.priorities.Refund(p.Lane.Priority)
 	}
 }
 
-// Of a session's leases, one in overtakingInterval may start first in the worker, and overtakingBurst may do so in a row.
+// A lease "overtakes" if the worker starts it before its other leases. One in overtakingInterval may, and overtakingBurst in a row.
 const (
 	overtakingInterval = 2
 	overtakingBurst    = 8
 )
 
-// OvertakingQuota limits how many of a session's leases start first, so that the worker's other leases do not starve. The zero
-// value allows a full burst.
+// OvertakingQuota limits how many of a session's leases overtake, so that the others do not starve. The zero value allows a full burst.
 type OvertakingQuota struct {
 	debt int // in leases: each lease repays one
 }
 
-// Admit counts a new lease, and reports whether the lease starts first.
+// Admit counts a new lease, and reports whether it may overtake.
 func (q *OvertakingQuota) Admit(wanted bool) bool {
 	q.debt = max(q.debt-1, 0)
 	if !wanted || q.debt > (overtakingBurst-1)*(overtakingInterval-1) {

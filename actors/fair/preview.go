@@ -8,7 +8,7 @@ import (
 // Preview is a lane's state just before its grant is requested.
 type Preview struct {
 	MixedPriorities bool // packets of several priorities wait
-	Waiting         int  // an upper bound; 0: leased or empty
+	Waiting         int  // an upper bound of the waiting packets; 0: the lane is leased or empty
 	ReadyMs         int64
 	Matched         bool   // a packet of the lane matched the group's variant
 	Restrained      string // the lane's tenant if it is held or paused
@@ -55,11 +55,11 @@ type Head struct {
 	Cost       uint32         // 0 if the group has no budget
 	overBudget bool           // the packet exceeds the budget; it becomes a dead letter and needs no share
 	tenant     string         // empty if the group has no tenants
-	stopped    bool           // the tenant is paused or held; a round parks the lane, so it needs no share either
+	stopped    bool           // the tenant is paused or held; a round will park it, so the packet needs no share
 }
 
-// charge returns the cost for which the packet needs room in its tenant's budget.
-func (h *Head) charge() uint64 {
+// tenantCost returns how much room the packet needs in its tenant's budget.
+func (h *Head) tenantCost() uint64 {
 	if h.overBudget {
 		return 1
 	}

@@ -27,7 +27,7 @@ type PriorityScheduler struct {
 func (t *PriorityScheduler) Split(ready [repository.Priorities]int, want int, dst []PriorityShare) []PriorityShare {
 	first := len(dst)
 	for range want {
-		r, ok := t.next(&ready)
+		r, ok := t.takeTurn(&ready)
 		if !ok {
 			break
 		}
@@ -44,7 +44,7 @@ func (t *PriorityScheduler) Split(ready [repository.Priorities]int, want int, ds
 	return dst
 }
 
-func (t *PriorityScheduler) next(ready *[repository.Priorities]int) (first repository.Priority, ok bool) {
+func (t *PriorityScheduler) takeTurn(ready *[repository.Priorities]int) (first repository.Priority, ok bool) {
 	for r := range repository.Priority(repository.Priorities) {
 		if ready[r] <= 0 {
 			t.backlogged[r] = false
@@ -66,8 +66,7 @@ func (t *PriorityScheduler) next(ready *[repository.Priorities]int) (first repos
 	return first, ok
 }
 
-// Refund gives a turn back to a priority whose lane was taken but not served. At most this makes
-// the priority the next one to be served: refunds do not accumulate.
+// Refund returns a turn to a priority whose lane was taken but not served. Refunds do not accumulate: at best, the priority is served next.
 func (t *PriorityScheduler) Refund(r repository.Priority) {
 	t.due[r] = max(t.due[r], t.virtualTime+strides[r]) - strides[r]
 	t.backlogged[r] = true

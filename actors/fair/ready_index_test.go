@@ -314,7 +314,7 @@ func TestEndlessNewTenantsStarveNobody(t *testing.T) {
 	var c TenantClock
 	c.Charge(&ReadyLane{Tenant: "old", Turn: c.Draw("old", 0)}, 1_000_000)
 	turn := c.Draw("old", 0)
-	for i := range 4 * maxDebtors {
+	for i := range 4 * maxRememberedTenants {
 		l := &ReadyLane{Tenant: fmt.Sprint(i)}
 		if l.Turn = c.Draw(l.Tenant, 0); l.Turn > turn {
 			return

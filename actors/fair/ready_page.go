@@ -8,32 +8,32 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// The ready index is sorted by time, so one tenant's flood hides the other tenants' lanes behind it. The window
-// therefore reads past the flood. It admits only a bounded number of each tenant's lanes, and "leaves behind" the rest:
-// it remembers only the range of their times. When the tenant runs low, a page reads that range again (a "refill").
+// The ready index is sorted by time, so a flood of lanes from one tenant hides the other tenants' lanes. The window therefore reads
+// past the flood. It admits a bounded number of each tenant's lanes. The rest are "left behind": the window remembers only the
+// range of their index times. When few of the tenant's lanes remain in the window, a page reads that range again (a "refill").
 //
 // So every ready lane is in one of three places: in the window, in its tenant's range, or at or after
 // indexProgress.unseenMs. ADR 0060 has the reasons and the costs.
 
 const (
-	// tenantFactor times the window's limit is the most tenants of one priority, and about the most lanes that they have together.
+	// A priority admits up to tenantFactor*limit tenants. Together they have about that many lanes at most.
 	tenantFactor = 16
 	// minTenantLanes is how many lanes a tenant may have in the window, however many tenants there are.
 	minTenantLanes = 4
-	// never is a time after all lanes.
-	never = math.MaxInt64
+	// neverMs is later than the index time of any lane.
+	neverMs = math.MaxInt64
 )
 
 // indexProgress says how much of a priority's ready index a window has seen.
 type indexProgress struct {
-	unseenMs     int64 // the window may not know the lanes from this time on
+	unseenMs     int64 // lanes from this index time on may be missing from the window
 	overflow     bool  // the index has ready lanes for which the window had no room
 	nextOverflow bool  // the value of overflow after the current page
-	hungry       bool  // a tenant needs a refill
+	needsRefill  bool  // a tenant needs a refill
 
 	// These fields describe the current page.
-	fromMs  int64 // it reads the unseen lanes from this time on; never: the window is full
-	readMs  int64 // the time of the last lane that it has read
+	fromMs  int64 // the page reads the unseen lanes from this time on; neverMs: the window is full
+	readMs  int64 // the index time of the last lane that the page has read
 	refills []*tenantQueue
 }
 
@@ -45,7 +45,7 @@ type leftBehind struct {
 }
 
 func (q *laneQueue) isFull() bool {
-	return q.alone >= q.limit || q.activeTenants() >= tenantFactor*q.limit
+	return q.tenantless >= q.limit || q.activeTenants() >= tenantFactor*q.limit
 }
 
 // activeTenants omits the parked tenants, which must not keep other tenants out of the window.
@@ -56,8 +56,8 @@ func (q *laneQueue) capacity(t *tenantQueue) int {
 	return min(q.limit, max(minTenantLanes, tenantFactor*q.limit*t.weight/len(q.tenants)))
 }
 
-// admits reports whether a new lane may enter the window. If not, it records where the lane can be found again.
-func (q *laneQueue) admits(e *repository.LaneEvent, paged bool) bool {
+// admit decides whether a new lane may enter the window. If not, it records where a later page can find the lane.
+func (q *laneQueue) admit(e *repository.LaneEvent, paged bool) bool {
 	if e.Promoted {
 		return true
 	}
@@ -67,7 +67,7 @@ func (q *laneQueue) admits(e *repository.LaneEvent, paged bool) bool {
 			if q.overflow = true; !paged {
 				q.lastRefused = *e
 			}
-			q.overflowAt(e.IndexMs)
+			q.markOverflow(e.IndexMs)
 			return false
 		}
 		return true
@@ -90,14 +90,14 @@ func (q *laneQueue) admits(e *repository.LaneEvent, paged bool) bool {
 
 func (q *laneQueue) markUnseen(atMs int64) { q.unseenMs = min(q.unseenMs, atMs) }
 
-func (q *laneQueue) overflowAt(atMs int64) {
+func (q *laneQueue) markOverflow(atMs int64) {
 	q.nextOverflow = true
 	q.markUnseen(atMs)
 }
 
 func (q *laneQueue) leaveBehind(t *tenantQueue, atMs int64) {
 	t.firstMs, t.lastMs = min(cmp.Or(t.firstMs, atMs), atMs), max(t.lastMs, atMs)
-	q.review(t)
+	q.refillOrForget(t)
 }
 
 // stopRefill ends a refill that has not read all of the tenant's range.
@@ -110,18 +110,18 @@ func (q *laneQueue) stopRefill(t *tenantQueue) {
 
 // readAgain makes a later page read a dropped lane.
 func (q *laneQueue) readAgain(l *ReadyLane) {
-	if t := q.tenants[l.Tenant]; t != nil && t.firstMs != 0 { // cheaper than reading all that follows the lane
+	if t := q.tenants[l.Tenant]; t != nil && t.firstMs != 0 { // a refill is cheaper than reading all later lanes
 		q.leaveBehind(t, l.indexMs)
 	} else {
 		q.markUnseen(l.indexMs)
 	}
 }
 
-// review forgets a tenant without lanes, and requests a refill for a tenant that runs low.
-func (q *laneQueue) review(t *tenantQueue) {
+// refillOrForget requests a refill for a tenant with few lanes left in the window, and forgets a tenant that has no lanes anywhere.
+func (q *laneQueue) refillOrForget(t *tenantQueue) {
 	switch {
 	case t.firstMs != 0:
-		q.hungry = q.hungry || t.lanes*4 <= q.capacity(t)
+		q.needsRefill = q.needsRefill || t.lanes*4 <= q.capacity(t)
 	case t.lanes == 0 && t.refillMs == 0:
 		if delete(q.tenants, t.name); t.parked {
 			q.parkedTenants--
@@ -136,15 +136,14 @@ func (w *ReadyWindow) WantsPage(nowMs int64) bool {
 		return false
 	}
 	for r := range w.queues {
-		if q := &w.queues[r]; q.hungry || q.overflow && q.alone*4 < q.limit && q.activeTenants()*4 < 3*tenantFactor*q.limit {
+		if q := &w.queues[r]; q.needsRefill || q.overflow && q.tenantless*4 < q.limit && q.activeTenants()*4 < 3*tenantFactor*q.limit {
 			return true
 		}
 	}
 	return w.nextReadyMs != 0 && w.nextReadyMs <= nowMs || w.unindexed && w.IsLow()
 }
 
-// Postpone requests a page at atMs. Until the next page, unindexed lanes do not trigger an earlier
-// one.
+// Postpone requests a page at atMs. Until the next page, lanes that are missing from the index do not cause an earlier one.
 func (w *ReadyWindow) Postpone(atMs int64) {
 	w.unindexed = false
 	w.WakeAt(atMs)
@@ -172,14 +171,14 @@ func (w *ReadyWindow) Rewind() {
 // BeginPage must be called before a page is read, so that events during the read are not lost. A page covers the lanes
 // that are ready at nowMs. The caller reads it in parts: it calls Wanted, and then Fill for each of the next lanes.
 func (w *ReadyWindow) BeginPage(nowMs int64) {
-	w.paging, w.unindexed, w.cut, w.nextReadyMs = true, false, false, 0
+	w.paging, w.unindexed, w.pageCut, w.nextReadyMs = true, false, false, 0
 	for r := range w.queues {
 		q := &w.queues[r]
 		q.indexProgress = indexProgress{unseenMs: nowMs, overflow: q.overflow, fromMs: q.unseenMs}
-		if len(q.tenants) == 0 && !q.skipped { // without a flood it is cheap to start at the beginning
+		if len(q.tenants) == 0 && !q.hasSkipped { // without a flood it is cheap to start at the beginning
 			q.fromMs = 0
 		}
-		q.skipped = q.skipped && q.fromMs != 0
+		q.hasSkipped = q.hasSkipped && q.fromMs != 0
 		for _, t := range q.tenants {
 			if t.firstMs != 0 && t.lanes*2 <= q.capacity(t) {
 				t.refillMs, t.firstMs, q.refills = t.firstMs, 0, append(q.refills, t)
@@ -188,13 +187,13 @@ func (w *ReadyWindow) BeginPage(nowMs int64) {
 	}
 }
 
-// Wanted returns, for each priority, the index time before which the page may skip all remaining lanes.
+// Wanted returns, for each priority, the index time from which the page must read on. If a priority is full, only its refills continue.
 func (w *ReadyWindow) Wanted() (fromMs [repository.Priorities]int64) {
 	for r := range w.queues {
 		q := &w.queues[r]
-		if q.isFull() && q.fromMs != never && q.readMs != 0 { // always read some lanes, because the caller may divert them
-			q.overflowAt(max(q.fromMs, q.readMs))
-			q.fromMs = never
+		if q.isFull() && q.fromMs != neverMs && q.readMs != 0 { // always read some lanes, because the caller may divert them
+			q.markOverflow(max(q.fromMs, q.readMs))
+			q.fromMs = neverMs
 		}
 		fromMs[r] = q.fromMs
 		q.refills = slices.DeleteFunc(q.refills, func(t *tenantQueue) bool { return t.refillMs == 0 })
@@ -213,22 +212,22 @@ func (w *ReadyWindow) Fill(e *repository.LaneEvent) bool {
 	return w.insert(e, true)
 }
 
-// Skip passes over the next lane of a page. Later pages need not read the lane again, until Rewind is called.
+// Skip ignores the next lane of a page. Later pages need not read the lane again, until Rewind is called.
 func (w *ReadyWindow) Skip(e *repository.LaneEvent) {
 	q := &w.queues[e.Priority]
-	q.readMs, q.skipped = e.IndexMs, true
+	q.readMs, q.hasSkipped = e.IndexMs, true
 }
 
 // CutPage records that the page ends before it has read all that is wanted. A later page continues where this one stops.
 func (w *ReadyWindow) CutPage() {
-	w.cut = true
+	w.pageCut = true
 	for r := range w.queues {
 		q := &w.queues[r]
 		q.markUnseen(max(q.fromMs, q.readMs))
 		for _, t := range q.refills {
 			q.stopRefill(t)
 		}
-		q.hungry = false // the caller decides when to continue
+		q.needsRefill = false // the caller decides when to continue
 	}
 }
 
@@ -241,7 +240,7 @@ func (w *ReadyWindow) EndPage(unindexed bool, nextMs int64) {
 		for _, t := range q.refills {
 			if t.refillMs != 0 {
 				t.refillMs = 0
-				q.review(t)
+				q.refillOrForget(t)
 			}
 		}
 		q.overflow, q.refills = q.nextOverflow, nil

@@ -10,17 +10,17 @@ import (
 // ReadyLane is a ready lane in a ReadyWindow. Its exported fields do not change while it is taken.
 type ReadyLane struct {
 	Repo     string
-	Tenant   string  // empty if the lane takes its turns alone
+	Tenant   string  // empty if the lane has no tenant or is promoted
 	Turn     float64 // lanes are taken in this order, and then in the order of their arrival
 	Priority repository.Priority
 
-	newTenant  string // the tenant that a later event has named, if it differs from Tenant
-	state      laneState
-	newcomer   bool                  // see IsNewcomer
-	skipped    uint8                 // how often TakePreferred preferred a later lane
-	indexMs    int64                 // its time in the ready index; 0: unknown
-	generation uint64                // only the queuedLane with this generation is valid
-	again      *repository.LaneEvent // the last event that arrived while the lane was taken
+	newTenant    string // the tenant that a later event has named, if it differs from Tenant
+	state        laneState
+	newcomer     bool                  // see IsNewcomer
+	timesSkipped uint8                 // how often TakePreferred preferred a later lane
+	indexMs      int64                 // its time in the ready index, which is sorted by that time; 0: unknown
+	generation   uint64                // a queuedLane with another generation is stale
+	pendingEvent *repository.LaneEvent // the last event that arrived while the lane was taken
 }
 
 type laneState uint8
@@ -41,9 +41,9 @@ func (l *ReadyLane) IsPromoted() bool { return l.Turn == promotedTurn }
 // window nor left behind in the index. It is always false in a window without a TenantClock.
 func (l *ReadyLane) IsNewcomer() bool { return l.newcomer }
 
-// assign sets the lane's place from an event. A promoted lane goes to the front of the highest priority.
-func (l *ReadyLane) assign(e *repository.LaneEvent) {
-	l.Tenant, l.newTenant, l.Turn, l.Priority, l.indexMs, l.again, l.skipped = e.Tenant, "", 0, e.Priority, e.IndexMs, nil, 0
+// placeFor sets the lane's tenant, priority and turn from an event. A promoted lane goes to the front of the highest priority.
+func (l *ReadyLane) placeFor(e *repository.LaneEvent) {
+	l.Tenant, l.newTenant, l.Turn, l.Priority, l.indexMs, l.pendingEvent, l.timesSkipped = e.Tenant, "", 0, e.Priority, e.IndexMs, nil, 0
 	if e.Promoted {
 		l.Tenant, l.Turn, l.Priority = "", promotedTurn, repository.PriorityHigh
 	}
@@ -55,26 +55,25 @@ func (l *ReadyLane) isPlacedFor(e *repository.LaneEvent) bool {
 	return l.IsPromoted() == e.Promoted && (e.Promoted || l.Priority == e.Priority)
 }
 
-// catchUp applies the last event that arrived while the lane was taken.
-func (l *ReadyLane) catchUp() {
-	if e := l.again; e != nil && (l.indexMs == 0 || !l.isPlacedFor(e)) {
-		l.assign(e)
+// applyPendingEvent applies the last event that arrived while the lane was taken.
+func (l *ReadyLane) applyPendingEvent() {
+	if e := l.pendingEvent; e != nil && (l.indexMs == 0 || !l.isPlacedFor(e)) {
+		l.placeFor(e)
 	} else if e != nil {
-		l.again = nil
-		l.stay(e)
+		l.pendingEvent = nil
+		l.updateInPlace(e)
 	}
 }
 
-// stay applies an event for which the lane is already placed.
-func (l *ReadyLane) stay(e *repository.LaneEvent) {
+// updateInPlace applies an event that does not move the lane.
+func (l *ReadyLane) updateInPlace(e *repository.LaneEvent) {
 	if l.indexMs, l.newTenant = min(l.indexMs, e.IndexMs), ""; e.Tenant != l.Tenant {
 		l.newTenant = e.Tenant
 	}
 }
 
-// ReadyWindow is a bounded in-memory part of one group's ready index in one partition. The
-// replicated index is authoritative. A superfluous lane in the window costs a state read, while a
-// missing lane waits for the next page. So in doubt the window keeps a lane.
+// ReadyWindow is a bounded in-memory part of one group's ready index in one partition. The replicated index is authoritative. A superfluous
+// lane in the window costs a state read, while a missing lane waits for the next page. So the window keeps a lane when in doubt.
 //
 // lane_queue.go has the order in which lanes are taken, and ready_page.go how the window is filled from the index.
 type ReadyWindow struct {
@@ -82,9 +81,9 @@ type ReadyWindow struct {
 	lanes       map[string]*ReadyLane
 	queues      [repository.Priorities]laneQueue
 	parked      map[string]bool // see parked_tenants.go
-	unindexed   bool            // the index itself may still lack lanes
+	unindexed   bool            // some ready lanes may not be in the index yet
 	paging      bool            // a page is being read
-	cut         bool            // the last page ended early
+	pageCut     bool            // the last page ended early
 	nextReadyMs int64           // when the next delayed lane becomes ready; 0: none
 }
 
@@ -102,9 +101,8 @@ func NewReadyWindow(limit int, turns *TenantClock) *ReadyWindow {
 // Ready returns how many lanes of a priority can be taken.
 func (w *ReadyWindow) Ready(r repository.Priority) int { return w.queues[r].ready }
 
-// Add records that a lane is ready now or at e.ReadyMs, and reports whether there is one more lane to
-// take. If the priority has overflowed, a new lane stays in the index behind the lanes that wait
-// there. Otherwise lanes that become ready again and again would starve them.
+// Add records that a lane is ready now or at e.ReadyMs, and reports whether there is one more lane to take. If older lanes of the
+// priority found no room in the window, the new lane stays in the index behind them. Otherwise busy lanes would starve them.
 func (w *ReadyWindow) Add(e *repository.LaneEvent, nowMs int64) (grown bool) {
 	if e.ReadyMs > nowMs {
 		w.queues[e.Priority].markUnseen(e.ReadyMs)
@@ -118,16 +116,16 @@ func (w *ReadyWindow) Add(e *repository.LaneEvent, nowMs int64) (grown bool) {
 func (w *ReadyWindow) insert(e *repository.LaneEvent, paged bool) (grown bool) {
 	switch l := w.lanes[e.Repo]; {
 	case l == nil:
-		if grown = w.queues[e.Priority].admits(e, paged); grown {
+		if grown = w.queues[e.Priority].admit(e, paged); grown {
 			l = &ReadyLane{Repo: e.Repo}
 			w.lanes[e.Repo] = l
 			w.push(l, e)
 		}
 	case l.state == laneTaken:
-		l.again = new(*e)
+		l.pendingEvent = new(*e)
 	case l.isPlacedFor(e):
-		l.stay(e)
-		w.followTenant(l)
+		l.updateInPlace(e)
+		w.leaveParkedTenant(l)
 	default:
 		w.queues[l.Priority].remove(l)
 		w.push(l, e)
@@ -136,7 +134,7 @@ func (w *ReadyWindow) insert(e *repository.LaneEvent, paged bool) (grown bool) {
 }
 
 func (w *ReadyWindow) push(l *ReadyLane, e *repository.LaneEvent) {
-	l.assign(e)
+	l.placeFor(e)
 	w.queues[l.Priority].push(l)
 }
 
@@ -180,9 +178,9 @@ func (w *ReadyWindow) First(priority repository.Priority, accept func(repo strin
 	return ""
 }
 
-// TenantFronts returns the first lanes of up to ListedTenants tenants of a priority: the lane whose turn it is, and those of the tenants
-// that this node has served least. A lane's own turn does not show that, because it stays the same while its tenant is served in other
-// partitions. The result omits the lanes that the callback refuses.
+// TenantFronts returns the fronts of up to ListedTenants tenants of a priority, without those that the callback refuses. The lane
+// whose turn it is comes first. The others are sorted by their tenants' latest turns on this node. Their own turns would mislead,
+// because a lane's turn stays the same while its tenant is served in other partitions.
 func (w *ReadyWindow) TenantFronts(priority repository.Priority, accept func(repo string) bool) (list []ReadyLane) {
 	q := &w.queues[priority]
 	var turns []float64
@@ -192,7 +190,7 @@ func (w *ReadyWindow) TenantFronts(priority repository.Priority, accept func(rep
 		}
 		turn := 0.0
 		if len(list) > 0 && q.turns != nil {
-			turn = q.turns.latest(p.lane.Tenant, priority)
+			turn = q.turns.latestTurn(p.lane.Tenant, priority)
 		}
 		if at := sort.Search(len(turns), func(i int) bool { return turns[i] > turn }); at < ListedTenants && accept(p.lane.Repo) {
 			keep := min(len(list), ListedTenants-1)
@@ -220,12 +218,12 @@ func (w *ReadyWindow) TakePreferred(priority repository.Priority, preferred func
 		if !queued[i].isReady() {
 			continue
 		}
-		if l.skipped >= maxSkips || l.Turn > first.Turn {
+		if l.timesSkipped >= maxSkips || l.Turn > first.Turn {
 			break
 		}
 		if preferred(l.Repo) {
 			for _, x := range before[:n] {
-				x.skipped++
+				x.timesSkipped++
 			}
 			q.remove(l)
 			return l, true
@@ -259,7 +257,7 @@ func (w *ReadyWindow) Idle() bool {
 			return false
 		}
 	}
-	return !w.unindexed && !w.paging && !w.cut
+	return !w.unindexed && !w.paging && !w.pageCut
 }
 
 // ClaimAhead claims a lane that is about to become ready. It succeeds only if the window is idle,
@@ -277,9 +275,9 @@ func (w *ReadyWindow) Put(l *ReadyLane) bool {
 	if l.state != laneTaken {
 		return false
 	}
-	l.catchUp()
+	l.applyPendingEvent()
 	w.queues[l.Priority].pushFront(l)
-	w.followTenant(l)
+	w.leaveParkedTenant(l)
 	return true
 }
 
@@ -289,7 +287,7 @@ func (w *ReadyWindow) Drop(l *ReadyLane) (back bool) {
 	if l.state != laneTaken {
 		return false
 	}
-	if e := l.again; e != nil && w.queues[e.Priority].admits(e, false) {
+	if e := l.pendingEvent; e != nil && w.queues[e.Priority].admit(e, false) {
 		w.push(l, e)
 		return true
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Time is a moment on the node's monotonic clock, and in log time.
+// Time is one moment on two clocks: Mono is the node's monotonic clock, and Ms is log time in milliseconds.
 type Time struct {
 	Mono time.Duration
 	Ms   int64
@@ -23,7 +23,7 @@ type Replica interface {
 type State struct {
 	repository.Allowance
 	InForce   bool                 // a limit or a hold applies
-	Restraint repository.Restraint // of the tenant that was given to ReadState
+	Restraint repository.Restraint // the hold or pause of the tenant that was passed to ReadState
 	view      *repository.View
 }
 
@@ -42,19 +42,19 @@ type Scheduler struct {
 	router  Router
 	windows []*Window // sorted by partition
 
-	ready        [repository.Priorities]int // the lanes that stable workers may pick
-	variantLanes int
-	promoted     int // the windows whose first lane is promoted
+	ready           [repository.Priorities]int // the number of lanes that stable workers may pick
+	variantLanes    int
+	promotedWindows int // the number of windows whose first lane is promoted
 
 	priorities     PriorityScheduler
-	tenants        TenantClock
-	nextWindow     [repository.Priorities]int // where each priority's last pick has ended
+	tenantClock    TenantClock
+	nextWindow     [repository.Priorities]int // the index in windows at which each priority's last pick ended
 	nextForVariant int
-	gate           gate
-	shared         sharedClock
+	gate           tenantGate
+	sharedClock    sharedClock
 	trials         trials
 
-	newLanes int // this field and the next are for Flush
+	newLanes int // the lanes that have become pickable since the last Flush
 	touched  []*Window
 
 	priorityShares []PriorityShare // scratch space of Pick
@@ -63,19 +63,19 @@ type Scheduler struct {
 // NewScheduler returns a Scheduler without windows. It keeps cfg. The router may be nil. The seed should differ from node to node.
 func NewScheduler(cfg *repository.GroupConfig, router Router, seed uint64) *Scheduler {
 	return &Scheduler{
-		cfg: cfg, router: router, tenants: TenantClock{Fairness: cfg.Fairness},
-		gate:   gate{claims: map[string][]*claim{}, passed: refusalTimes{}, seed: seed},
-		shared: sharedClock{node: seed, others: map[uint64]*otherNode{}},
+		cfg: cfg, router: router, tenantClock: TenantClock{Fairness: cfg.Fairness},
+		gate:        tenantGate{claims: map[string][]*claim{}, refusedSince: refusalTimes{}, seed: seed},
+		sharedClock: sharedClock{node: seed, others: map[uint64]*otherNode{}},
 	}
 }
 
 // SetConfig switches to cfg, which it keeps. If FairBy changes, the caller must replace the windows.
 func (s *Scheduler) SetConfig(cfg *repository.GroupConfig) {
-	s.cfg, s.tenants.Fairness = cfg, cfg.Fairness
+	s.cfg, s.tenantClock.Fairness = cfg, cfg.Fairness
 	s.RecheckTenants()
 }
 
-// Ready returns the number of lanes that the stable workers may pick, unless the group is paused.
+// Ready returns the number of lanes that the stable workers may pick. It ignores a pause of the group.
 func (s *Scheduler) Ready() (n int) {
 	for _, lanes := range s.ready {
 		n += lanes

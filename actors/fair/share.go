@@ -6,10 +6,9 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// ShareRequest asks for a share (a part) of a group's cluster-wide limits. A partition sends it to the partition that lends these limits.
-// It contains the sender's whole state, so a later request replaces an earlier request.
+// ShareRequest is a partition's request to the home for share. It contains the sender's whole state, so it replaces any earlier request.
 type ShareRequest struct {
-	// Pool determines the partition that lends. Group is set only when the request arrives there.
+	// Pool determines the home. Group is set by Lender.Put, when the request arrives there.
 	Group repository.GroupID
 	Pool  repository.Pool
 	Loan  repository.Loan
@@ -22,22 +21,22 @@ type ShareRequest struct {
 	// Priority is the highest priority among the partition's lanes. More is true if another lane will need a loan soon.
 	Priority repository.Priority
 	More     bool
-	// Waits holds, for each priority, the ticket with which its lane began to wait, or 0. The wait continues while more urgent lanes pass.
+	// Waits holds, for each priority, the ticket with which its lane began to wait, or 0. It stays set while more urgent lanes go first.
 	Waits [repository.Priorities]uint64
 	// Tenants lists the waiting lane's tenant, and then other tenants with ready lanes. It is empty in a group without tenants.
 	// Packets is the most packets of the waiting lane's grant.
 	Tenants [ListedTenants]string
 	Packets uint64
-	// These fields repeat the lender's last answer, so that the lender can delay its reply until the answer changes.
+	// These fields repeat the home's last answer, so that the home can delay its reply until the answer changes.
 	Cap       repository.Amount
 	Overdrawn bool
 	Queued    bool
 	Lacks     repository.Resource
-	// Last is true if the partition neither has nor wants a loan. The lender answers as soon as it has recorded this request.
+	// Last is true if the partition neither has nor wants a loan. The home answers as soon as it has recorded this request.
 	Last bool
 }
 
-// ShareAnswer is the lending partition's answer to a ShareRequest.
+// ShareAnswer is the home's answer to a ShareRequest.
 type ShareAnswer struct {
 	Loan repository.Loan
 	// Cap is how much of each limit the partition may keep and reuse. The partition must return any unused amount above Cap, because other
@@ -52,12 +51,12 @@ type ShareAnswer struct {
 	ByPriority bool
 	// Tenant is set if it is another listed tenant's turn. The partition must ask again, for a lane of that tenant.
 	Tenant string
-	// Turn is a priority whose lane must not be replaced by a more urgent one, because the Lender saves up for it and it has the turn.
+	// Turn is a priority that has the turn while the home saves up for its lane. No more urgent lane may replace that lane.
 	Turn repository.Priority
 	// Queued is true if the lane must wait until earlier grants stop counting against a limit. Lacks then names that limit.
 	Queued bool
 	Lacks  repository.Resource
-	// Releases is true if the lane may be served before any earlier grant stops counting: see lender_release.go.
+	// Releases is true if the even release of a limit may serve the lane before any earlier grant stops counting (lender_release.go).
 	Releases bool
 }
 
@@ -74,7 +73,7 @@ func noCaps() (x repository.Amount) {
 // minus returns a-b, or 0 if b is larger than a.
 func minus(a, b uint64) uint64 { return a - min(a, b) }
 
-// HasNews reports whether the second loan would change if the first loan were merged into it.
+// HasNews reports whether merging a into b would change b.
 func HasNews(a, b *repository.Loan) bool {
 	merged := *b
 	merged.Merge(*a)

@@ -9,10 +9,10 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// No partition owns a tenant's limits. A leader that wants to grant a packet first announces a claim, and then reads
-// the tallies and the claims of all partitions. Of two leaders that do so at the same time, at least one sees the
-// other's claim. So they cannot both take the last room. A refused claim waits, and becomes more urgent meanwhile, so
-// that the tenant's repositories in all partitions take turns (ADR 0061).
+// No partition owns a tenant's limits. A leader that wants to grant a packet first announces a claim, and then reads the tallies
+// and the claims of all partitions. Of two leaders that do so at the same time, at least one sees the other's claim. So they cannot
+// both use the same room. A refused claim waits, and becomes more urgent meanwhile, so that the tenant's repositories in all
+// partitions take turns (ADR 0061).
 
 // TenantClaim asks for room for one packet within a tenant's limits.
 type TenantClaim struct {
@@ -42,35 +42,34 @@ type TenantVerdict struct {
 	Lacks repository.Resource
 	// FitsIn is the time until enough of the tenant's charges have expired. It is 0 if the claim does not wait for that.
 	FitsIn time.Duration
-	// Wait is the time for which the claim cannot fit. It is 0 if it might fit at any moment, for example when a lease ends.
+	// Wait is how long the claim certainly cannot fit. It is 0 if the claim might fit at any moment, for example when a lease ends.
 	Wait time.Duration
 }
 
-// JudgeClaims returns a verdict for each of the claims in `own`. `use` is the tenant's use in all partitions, and
-// `others` are all its other claims. A claim fits if the limits have room for it and for all more urgent claims. But a
-// claim that is too costly for the remaining budget does not delay those of a higher priority. A claim that it
-// does delay cannot fit earlier than it.
+// JudgeClaims returns a verdict for each of the claims in `own`. `use` is the tenant's use in all partitions, and `others` are all
+// its other claims. A claim fits if the limits have room for it and for all more urgent claims. A claim that is too costly for the
+// remaining budget delays only claims of the same or a lower priority. Their verdicts then have at least its FitsIn.
 func JudgeClaims(limits *repository.LimitSet, use *repository.Use, own, others []TenantClaim) []TenantVerdict {
 	all := slices.Concat(own, others) // own claims win a tie, because otherwise each partition would wait for the other
 	order := make([]int, len(all))
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortStableFunc(order, func(a, b int) int { // two leaders that both win a tie refuse each other's grants, so the cost decides if it can
+	slices.SortStableFunc(order, func(a, b int) int { // cost breaks a tie: if two leaders both won, each would refuse the other's grant
 		return cmp.Or(cmp.Compare(all[b].Urgency, all[a].Urgency), cmp.Compare(all[b].Cost, all[a].Cost))
 	})
 	verdicts := make([]TenantVerdict, len(own))
-	var ahead [repository.Priorities]setAmount       // what the claims so far need, as a claim of each priority counts it
+	var ahead [repository.Priorities]limitSetAmount  // for each priority, the need of the earlier claims that delay it
 	var longest [repository.Priorities]TenantVerdict // of these claims, the one that fits last
 	for _, i := range order {
 		c, need := &all[i], needOf(limits, all[i].Cost)
-		alone := judge(limits, use, &need, &setAmount{})
+		alone := judgeClaim(limits, use, &need, &limitSetAmount{})
 		v, from := alone, repository.Priority(0)
 		if !v.Fits && v.Lacks.Kind() == repository.ResourceCost && c.Urgency != Announced {
 			from = c.Priority
 		}
 		if v.Fits {
-			v = judge(limits, use, &need, &ahead[c.Priority])
+			v = judgeClaim(limits, use, &need, &ahead[c.Priority])
 		}
 		if longest[c.Priority].FitsIn > v.FitsIn {
 			v = longest[c.Priority]
@@ -90,17 +89,17 @@ func JudgeClaims(limits *repository.LimitSet, use *repository.Use, own, others [
 	return verdicts
 }
 
-type setAmount [repository.SetResources]uint64
+type limitSetAmount [repository.SetResources]uint64
 
-func needOf(limits *repository.LimitSet, cost uint64) (need setAmount) {
+func needOf(limits *repository.LimitSet, cost uint64) (need limitSetAmount) {
 	for r := range need {
 		need[r] = min(repository.Resource(r).Need(cost), limits[r].Most) // a budget may have been lowered below the cost of a waiting claim
 	}
 	return need
 }
 
-// judge decides about one claim. If several limits have no room, the verdict names the one with the longest wait.
-func judge(limits *repository.LimitSet, use *repository.Use, need, ahead *setAmount) TenantVerdict {
+// judgeClaim decides about one claim. If several limits have no room, the verdict names the one with the longest wait.
+func judgeClaim(limits *repository.LimitSet, use *repository.Use, need, ahead *limitSetAmount) TenantVerdict {
 	v := TenantVerdict{Fits: true}
 	for r, limit := range limits {
 		if limit.Most == 0 || use.Used[r]+ahead[r]+need[r] <= limit.Most {

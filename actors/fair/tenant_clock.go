@@ -6,12 +6,12 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// TenantClock shares a group's deliveries among its tenants, by weighted fair queueing. Each priority has a virtual
-// time. A delivery moves its tenant's next turn ahead by the delivery's cost divided by the tenant's weight. A turn is never
-// much earlier than the virtual time, so an idle tenant accumulates no credit. The zero value is ready for use.
+// TenantClock shares a group's deliveries among its tenants, by weighted fair queueing. Each priority has a virtual time. A
+// delivery makes its tenant's next turn later by the delivery's cost divided by the tenant's weight. A turn is never much earlier
+// than the virtual time, so an idle tenant accumulates no credit. The zero value is ready for use.
 //
-// All partitions that a node leads draw from one clock. So a tenant gets the same share whether its lanes are in one of
-// these partitions or in all. shared_clock.go extends that to the other nodes.
+// All partitions that a node leads draw from one clock. So a tenant gets as many deliveries whether its lanes are in one of these
+// partitions or in all. shared_clock.go extends that to the other nodes.
 type TenantClock struct {
 	// Fairness has the tenants' weights.
 	Fairness   repository.Fairness
@@ -20,18 +20,18 @@ type TenantClock struct {
 
 type virtualTime struct {
 	servedTurns
-	last    map[string]float64 // each tenant's latest turn, plus what it still owes; entries up to earliest() have no effect
+	last    map[string]float64 // each tenant's latest turn, plus the cost charged since; values up to oldestKept() have no effect
 	sweepAt int
 }
 
 const (
-	// keptLeases is for how many leases of others a tenant keeps its turn. A tenant has no ready lane while its repositories are
-	// leased, and would otherwise miss turns.
+	// A tenant keeps its turn while the other tenants get up to keptLeases leases. A tenant has no ready lane while its
+	// repositories are leased, and would otherwise miss turns.
 	keptLeases = 16
 	minSweep   = 64
-	// maxDebtors limits the tenants whose turns are remembered. It is reached only if new tenants keep all workers
+	// maxRememberedTenants limits the tenants whose turns are remembered. It is reached only if new tenants keep all workers
 	// busy, because the virtual time then hardly advances.
-	maxDebtors = 1 << 16
+	maxRememberedTenants = 1 << 16
 )
 
 // Weight returns the tenant's weight, which is at least 1.
@@ -42,7 +42,7 @@ func (c *TenantClock) Draw(tenant string, priority repository.Priority) float64 
 	v := &c.priorities[priority]
 	from := v.now
 	if _, known := v.last[tenant]; known {
-		from = v.earliest()
+		from = v.oldestKept()
 	}
 	return v.advance(tenant, from, 1/float64(c.Weight(tenant)))
 }
@@ -55,20 +55,20 @@ func (c *TenantClock) Refund(tenant string, priority repository.Priority) {
 // Charge records that a lane was granted. cost is at least 1.
 func (c *TenantClock) Charge(l *ReadyLane, cost uint64) {
 	v := &c.priorities[l.Priority]
-	v.serve(l.Turn)
+	v.recordServed(l.Turn)
 	v.advance(l.Tenant, l.Turn, float64(cost-1)/float64(c.Weight(l.Tenant)))
 }
 
 // chargeElsewhere records leases of another node. The turn is that of the last one. It returns how far they move the tenant's turns.
 func (c *TenantClock) chargeElsewhere(tenant string, priority repository.Priority, turn float64, cost uint64) float64 {
 	v, step := &c.priorities[priority], float64(cost)/float64(c.Weight(tenant))
-	v.serve(turn)
+	v.recordServed(turn)
 	v.advance(tenant, turn-step, step)
 	return step
 }
 
-// latest returns the tenant's latest turn, or the virtual time if that is later.
-func (c *TenantClock) latest(tenant string, priority repository.Priority) float64 {
+// latestTurn returns the tenant's latest turn, or the virtual time if that is later.
+func (c *TenantClock) latestTurn(tenant string, priority repository.Priority) float64 {
 	v := &c.priorities[priority]
 	return max(v.last[tenant], v.now)
 }
@@ -83,10 +83,10 @@ func (v *virtualTime) advance(tenant string, from, step float64) float64 {
 	return turn
 }
 
-// sweep forgets the tenants that owe nothing. If too many remain, it cancels all debts.
+// sweep forgets the tenants whose turns no longer matter. If too many remain, it moves the virtual time to the last turn and forgets all.
 func (v *virtualTime) sweep() {
-	maps.DeleteFunc(v.last, func(_ string, turn float64) bool { return turn <= v.earliest() })
-	if len(v.last) >= maxDebtors || v.last == nil {
+	maps.DeleteFunc(v.last, func(_ string, turn float64) bool { return turn <= v.oldestKept() })
+	if len(v.last) >= maxRememberedTenants || v.last == nil {
 		for _, turn := range v.last {
 			v.now = max(v.now, turn)
 		}
@@ -95,18 +95,18 @@ func (v *virtualTime) sweep() {
 	v.sweepAt = max(2*len(v.last), minSweep)
 }
 
-// servedTurns is a virtual time with its recent past.
+// servedTurns is a virtual time, together with its values before the last few leases.
 type servedTurns struct {
 	now    float64             // the latest turn that was served
 	recent [keptLeases]float64 // the values of `now` before the latest leases
 	leases uint64
 }
 
-// serve records that a turn was served.
-func (v *servedTurns) serve(turn float64) {
+// recordServed records that a turn was served.
+func (v *servedTurns) recordServed(turn float64) {
 	v.recent[v.leases%keptLeases] = v.now
 	v.now, v.leases = max(v.now, turn), v.leases+1
 }
 
-// earliest returns the virtual time of keptLeases leases ago.
-func (v *servedTurns) earliest() float64 { return v.recent[v.leases%keptLeases] }
+// oldestKept returns the virtual time of keptLeases leases ago.
+func (v *servedTurns) oldestKept() float64 { return v.recent[v.leases%keptLeases] }

@@ -16,14 +16,14 @@ import (
 // How the trial after a hold is chosen. Here the tenant "" stands for the whole group.
 //
 //  1. When a hold ends, each node with waiting lanes asks all leaders in a Round.
-//  2. Each node answers with the number of holds that it was asked about before, and with the rank of its best lane by each trialRule.
-//  3. The highest number selects the rule, and the highest rank the lane. So all nodes agree on the winner.
+//  2. Each node answers with the number of earlier holds that it knows of, and with the rank of its best lane under each trialRule.
+//  3. The highest number of holds selects a rule from trialCycle. The highest rank under it selects the lane. So all nodes agree.
 //  4. The winner gets a head start: the other lanes wait a little longer.
 //
 // All this changes only the order. If the nodes disagree, or no worker takes the winner, another lane gets the trial.
 
-// trialRule ranks the lanes for a trial. In the usual order, bad packets that are many or urgent would get all trials.
-// Nobody knows which packets are good, so the rules take turns, and each looks where the others do not.
+// trialRule ranks the lanes for a trial. In the usual order, failing packets would get all trials if they are many or urgent.
+// Nobody knows which packets will succeed, so the rules alternate, and each favours other lanes.
 type trialRule uint8
 
 const (
@@ -37,7 +37,7 @@ const (
 var trialCycle = [...]trialRule{trialUsual, trialNewest, trialOldest, trialUsual, trialNewest, trialRandom}
 
 const (
-	// groupHeadStart covers a loan. The workers of a held group are idle.
+	// groupHeadStart is long enough for a loan. It need not be longer, because the workers of a held group are idle.
 	groupHeadStart = 250 * time.Millisecond
 	// tenantHeadStart is longer, because the workers may be busy with other tenants.
 	tenantHeadStart = 5 * time.Second
@@ -62,13 +62,13 @@ type trials struct {
 	winners   []uint64               // the hashes of the tenants that had the group's latest trials, newest first
 }
 
-// trialOffer is this node's answer about one hold.
+// trialOffer holds the lanes that this node offers for the trial after one hold.
 type trialOffer struct {
-	untilMs int64
-	holds   uint64
-	at      time.Duration
-	best    *[trialRules]trialLane // nil until the first answer has read the lanes
-	started bool                   // the winner has got its head start
+	untilMs      int64
+	earlierHolds uint64
+	at           time.Duration
+	best         *[trialRules]trialLane // nil until the first answer has read the lanes
+	started      bool                   // the winner has got its head start
 }
 
 // trialLane is a lane that may get a trial. Rank 0 means that there is no lane.
@@ -78,15 +78,15 @@ type trialLane struct {
 	rank uint64
 }
 
-// offer returns the offer for a hold that has ended at untilMs.
-func (t *trials) offer(tenant string, untilMs int64, now Time) *trialOffer {
+// ensureOffer returns the offer for the hold that ended at untilMs. It creates the offer if the hold is new.
+func (t *trials) ensureOffer(tenant string, untilMs int64, now Time) *trialOffer {
 	last := t.offers[tenant]
 	if last != nil && last.untilMs >= untilMs {
 		return last
 	}
 	x := &trialOffer{untilMs: untilMs, at: now.Mono}
 	if last != nil {
-		x.holds = last.holds + 1
+		x.earlierHolds = last.earlierHolds + 1
 	} else if t.offers == nil || len(t.offers) >= maxTrialOffers {
 		t.offers = map[string]*trialOffer{}
 	}
@@ -96,7 +96,7 @@ func (t *trials) offer(tenant string, untilMs int64, now Time) *trialOffer {
 
 // winner returns the rank of the lane that the answers have chosen, or 0. It also returns the lane if it is this node's.
 func (x *trialOffer) winner(v *roundTenant) (own trialLane, rank uint64) {
-	rule := trialCycle[v.holds%uint64(len(trialCycle))]
+	rule := trialCycle[v.earlierHolds%uint64(len(trialCycle))]
 	if x.best != nil && x.best[rule].rank == v.ranks[rule] {
 		own = x.best[rule]
 	}
@@ -106,7 +106,7 @@ func (x *trialOffer) winner(v *roundTenant) (own trialLane, rank uint64) {
 // startGroupTrial makes the winner its borrower's waiting lane, and gives it its head start.
 func (s *Scheduler) startGroupTrial(borrowers []*Borrower, group *roundTenant, now Time) {
 	t := &s.trials
-	x := t.offer("", group.heldUntilMs, now)
+	x := t.ensureOffer("", group.heldUntilMs, now)
 	l, rank := x.winner(group)
 	if rank != 0 && !x.started {
 		x.started, t.winners = true, slices.Insert(t.winners[:min(len(t.winners), rememberedTrials-1)], 0, rank%(1<<tenantHashBits))
@@ -116,17 +116,17 @@ func (s *Scheduler) startGroupTrial(borrowers []*Borrower, group *roundTenant, n
 			continue
 		}
 		if b.window.touch().Step = true; b.window == l.w {
-			b.chosen, b.book.waiting = true, Claim{}
-			b.book.MarkWaiting(Claim{Repo: l.Repo, Priority: repository.PriorityHigh, Cost: max(b.book.lastCost, 1), Packets: 1, trial: true})
+			b.headUnread, b.ledger.waiting = true, Claim{}
+			b.ledger.MarkWaiting(Claim{Repo: l.Repo, Priority: repository.PriorityHigh, Cost: max(b.ledger.lastCost, 1), Packets: 1, trial: true})
 		} else if rank != 0 {
 			b.pausedUntil = now.Mono + groupHeadStart
 		}
 	}
 }
 
-// giveHeadStart refuses all claims of a held tenant but the winner's, while that has its head start.
+// giveHeadStart promotes the winning lane of a held tenant. During the head start, it refuses all of the tenant's other claims.
 func (s *Scheduler) giveHeadStart(t *roundTenant, now Time) {
-	x := s.trials.offer(t.name, t.heldUntilMs, now)
+	x := s.trials.ensureOffer(t.name, t.heldUntilMs, now)
 	l, rank := x.winner(t)
 	if l.w != nil && !x.started { // workers may pick the lane although its tenant is parked
 		x.started = true
@@ -136,7 +136,7 @@ func (s *Scheduler) giveHeadStart(t *roundTenant, now Time) {
 		return
 	}
 	t.others = slices.DeleteFunc(t.others, func(c TenantClaim) bool { return c.Urgency != Announced })
-	t.cases = slices.DeleteFunc(t.cases, func(c *roundCase) bool {
+	t.claims = slices.DeleteFunc(t.claims, func(c *roundClaim) bool {
 		c.result = TenantVerdict{Lacks: repository.ResourceTrials}
 		return c.grant == nil || c.grant.Lane.Repo != l.Repo
 	})
@@ -164,7 +164,7 @@ type trialSearch struct {
 }
 
 func (s *Scheduler) beginSearch(tenant string, untilMs int64, out *peerv1.TenantUse, now Time) trialSearch {
-	x := trialSearch{offer: s.trials.offer(tenant, untilMs, now), out: out, tenant: tenant, rotates: tenant == "" && s.cfg.FairBy != ""}
+	x := trialSearch{offer: s.trials.ensureOffer(tenant, untilMs, now), out: out, tenant: tenant, rotates: tenant == "" && s.cfg.FairBy != ""}
 	if x.offer.best == nil {
 		x.winners, x.windows = slices.Clone(s.trials.winners), slices.Clone(s.windows)
 		for _, w := range s.windows {
@@ -208,7 +208,7 @@ func (x *trialSearch) read(nowMs int64) {
 			seen[l.Tenant] = true
 		}
 	}
-	if x.rotates { // the promoted lanes take their turns like a tenant
+	if x.rotates { // promoted lanes have no tenant, so they were ranked above as the tenant ""
 		return
 	}
 	for _, w := range x.windows {
@@ -222,7 +222,7 @@ func (x *trialSearch) readPromoted(m *repository.View, w *Window, nowMs int64) e
 	for _, e := range lanes {
 		preview := ReadPreview(m, w.group, e.Repo, nowMs)
 		if preview.IsReady(nowMs) && (x.tenant == "" || x.tenant == w.fairness.TenantOf(e.Repo, preview.tenant)) {
-			x.rank(trialUsual, trialLane{LaneEvent: e, w: w}, math.MaxUint64-uint64(e.IndexMs))
+			x.consider(trialUsual, trialLane{LaneEvent: e, w: w}, math.MaxUint64-uint64(e.IndexMs))
 		}
 	}
 	return err
@@ -239,16 +239,17 @@ func (x *trialSearch) readLane(m *repository.View, l trialLane, nowMs int64) err
 		l.IndexMs = next.AcceptedMs
 		hash := xxhash.NewWithSeed(uint64(x.offer.untilMs))
 		_, _ = hash.WriteString(l.Repo) // it cannot fail
-		x.rank(trialRandom, l, hash.Sum64())
-		x.rank(trialNewest, l, 1+uint64(l.IndexMs))
+		x.consider(trialRandom, l, hash.Sum64())
+		x.consider(trialNewest, l, 1+uint64(l.IndexMs))
 	}
-	if x.rank(trialOldest, l, math.MaxUint64-uint64(l.IndexMs)); x.rotates {
+	x.consider(trialOldest, l, math.MaxUint64-uint64(l.IndexMs))
+	if x.rotates {
 		x.best[trialUsual] = x.best[trialOldest]
 	}
 	return err
 }
 
-func (x *trialSearch) rank(rule trialRule, l trialLane, rank uint64) {
+func (x *trialSearch) consider(rule trialRule, l trialLane, rank uint64) {
 	if x.rotates {
 		hash, since := xxhash.Sum64String(l.Tenant)%(1<<tenantHashBits), uint64(rememberedTrials)
 		if at := slices.Index(x.winners, hash); at >= 0 {
@@ -261,9 +262,9 @@ func (x *trialSearch) rank(rule trialRule, l trialLane, rank uint64) {
 	}
 }
 
-// end completes the answer. All answers about a hold name the lanes that the first has found.
+// end completes the answer. Later answers about the same hold repeat the lanes of the first answer.
 func (x *trialSearch) end() {
-	x.offer.best, x.out.Holds = cmp.Or(x.offer.best, &x.best), x.offer.holds
+	x.offer.best, x.out.Holds = cmp.Or(x.offer.best, &x.best), x.offer.earlierHolds
 	for _, l := range x.offer.best {
 		x.out.TrialRanks = append(x.out.TrialRanks, l.rank)
 	}

@@ -13,24 +13,24 @@ import (
 type variantLaneQueue struct {
 	queues     [repository.Priorities]fifo.Queue[ReadyLane]
 	clock      TenantClock
-	names      map[string]struct{}
+	repos      map[string]struct{}
 	overflowed bool // a lane did not fit
-	turn       int  // the number of lanes removed from the queue so far
+	popped     int  // the number of lanes removed from the queue so far
 }
 
-// push reports whether the lane is in the queue now, and whether this call added it.
+// push adds a lane unless it is queued already or the queue is full. It reports whether the lane is queued now, and whether it is new.
 func (a *variantLaneQueue) push(l ReadyLane, limit int) (there, added bool) {
-	if _, there = a.names[l.Repo]; there {
+	if _, there = a.repos[l.Repo]; there {
 		return true, false
 	}
-	if len(a.names) >= limit {
+	if len(a.repos) >= limit {
 		a.overflowed = true
 		return false, false
 	}
-	if a.names == nil {
-		a.names = map[string]struct{}{}
+	if a.repos == nil {
+		a.repos = map[string]struct{}{}
 	}
-	a.names[l.Repo] = struct{}{}
+	a.repos[l.Repo] = struct{}{}
 	if l.Tenant != "" {
 		l.Turn = a.clock.Draw(l.Tenant, l.Priority)
 	}
@@ -39,20 +39,19 @@ func (a *variantLaneQueue) push(l ReadyLane, limit int) (there, added bool) {
 	return true, true
 }
 
-// pop removes the first lane of the highest priority. Every fourth turn starts at a lower
-// priority, so that no priority starves.
+// pop removes the first lane of the highest priority. Every fourth pop starts at a lower priority, so that no priority starves.
 func (a *variantLaneQueue) pop() (l ReadyLane, ok bool) {
 	first := repository.Priority(0)
-	if a.turn%4 == 3 {
-		first = repository.Priority(1 + a.turn/4%(repository.Priorities-1))
+	if a.popped%4 == 3 {
+		first = repository.Priority(1 + a.popped/4%(repository.Priorities-1))
 	}
 	for i := range repository.Priority(repository.Priorities) {
 		if q := &a.queues[(first+i)%repository.Priorities]; q.Len() > 0 {
-			a.turn++
+			a.popped++
 			if l = q.Pop(); l.Tenant != "" {
 				a.clock.Charge(&l, 1)
 			}
-			delete(a.names, l.Repo)
+			delete(a.repos, l.Repo)
 			return l, true
 		}
 	}
@@ -95,7 +94,7 @@ func (p Pick) Divert() bool {
 	if !p.Window.routeToVariant(p.Lane.Repo, p.Lane.Tenant, p.Lane.Priority) {
 		return false
 	}
-	p.returnTurn()
+	p.refundTurn()
 	p.Drop()
 	return true
 }
@@ -109,7 +108,7 @@ func (s *Scheduler) Reroute(now Time) {
 
 // reroute empties the variant's queue, and makes the window read the index again.
 func (w *Window) reroute(now Time) {
-	w.s.variantLanes -= len(w.variant.names)
+	w.s.variantLanes -= len(w.variant.repos)
 	w.variant = variantLaneQueue{}
 	w.rereadAt(now.Ms)
 }
@@ -140,12 +139,12 @@ func (w *Window) takeForVariant(most int, dst []Pick, now Time) []Pick {
 		w.s.variantLanes--
 		if l, free := w.Claim(next.Repo, next.Priority); free {
 			l.Tenant = cmp.Or(l.Tenant, next.Tenant)
-			dst, atMs = append(dst, w.picked(l, false)), now.Ms
+			dst, atMs = append(dst, w.markPicked(l, false)), now.Ms
 		} else {
 			w.ReadyWindow.Add(&repository.LaneEvent{Repo: next.Repo, Tenant: next.Tenant, Priority: next.Priority}, 0)
 		}
 	}
-	if w.variant.overflowed && len(w.variant.names)*4 < w.limit {
+	if w.variant.overflowed && len(w.variant.repos)*4 < w.limit {
 		w.variant.overflowed = false
 		w.rereadAt(atMs)
 	}

@@ -7,26 +7,26 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Window is a Scheduler's part in one partition, during one term. The caller fills it with events and with pages of the ready index.
+// Window holds a Scheduler's ready lanes in one partition, during one term. The caller fills it with events and pages of the ready index.
 type Window struct {
 	*ReadyWindow
 	// Owner is for the caller.
 	Owner any
 
-	s         *Scheduler
-	group     repository.GroupID
-	partition repository.PartitionID
-	replica   Replica
-	fairness  repository.Fairness // only FairBy is set
-	variant   variantLaneQueue
-	arrivals  map[string]bool // the tenants with limits whose lanes have arrived since Screen
-	closed    bool
+	s          *Scheduler
+	group      repository.GroupID
+	partition  repository.PartitionID
+	replica    Replica
+	fairness   repository.Fairness // only FairBy is set
+	variant    variantLaneQueue
+	unscreened map[string]bool // the tenants with limits that got a new lane since the last call of Screen
+	closed     bool
 
 	borrower  *Borrower // nil if the group has never had a limit or a hold
 	blocked   bool      // a lane waits for share, so no lane can be picked
 	undecided bool
 
-	counted  [repository.Priorities]int // this field and the next are included in the Scheduler's counts
+	pickable [repository.Priorities]int // what the window contributes to Scheduler.ready
 	promoted bool
 	touched  bool
 	effects  Effects
@@ -37,7 +37,7 @@ func (s *Scheduler) Open(p repository.PartitionID, replica Replica, limit int) *
 	w := &Window{s: s, group: s.cfg.ID, partition: p, replica: replica, fairness: repository.Fairness{FairBy: s.cfg.FairBy}}
 	var turns *TenantClock
 	if w.HasTenants() {
-		turns = &s.tenants
+		turns = &s.tenantClock
 	}
 	w.ReadyWindow = NewReadyWindow(limit, turns)
 	at, _ := slices.BinarySearchFunc(s.windows, p, func(x *Window, p repository.PartitionID) int { return cmp.Compare(x.partition, p) })
@@ -68,27 +68,27 @@ func (w *Window) IsClosed() bool { return w.closed }
 // HasTenants reports whether the group had tenants when the window was opened.
 func (w *Window) HasTenants() bool { return w.fairness.FairBy != "" }
 
-// IsOutdated reports whether the group now divides its lanes among tenants in another way.
+// IsOutdated reports whether the group's FairBy has changed since the window was opened.
 func (w *Window) IsOutdated() bool { return w.fairness.FairBy != w.s.cfg.FairBy }
 
 // IsBlocked reports whether a lane waits for the group's limits.
 func (w *Window) IsBlocked() bool { return w.blocked }
 
-// IsUndecided reports whether the window is blocked, and the home may still lend at once. A pull should wait for that.
+// IsUndecided reports whether the window is blocked, but the home may still lend at once. A pull should wait for the home's answer.
 func (w *Window) IsUndecided() bool { return w.undecided }
 
 // Pickable returns the number of lanes that the stable workers and the variant's may pick.
 func (w *Window) Pickable() (stable, variant int) {
-	for _, n := range w.counted {
+	for _, n := range w.pickable {
 		stable += n
 	}
-	return stable, len(w.variant.names)
+	return stable, len(w.variant.repos)
 }
 
 // IsQuiet reports whether only a new event can give the window work.
-func (w *Window) IsQuiet() bool { return w.Idle() && w.NextMs() == 0 && len(w.variant.names) == 0 }
+func (w *Window) IsQuiet() bool { return w.Idle() && w.NextMs() == 0 && len(w.variant.repos) == 0 }
 
-// Add takes an event of Apply.
+// Add updates the window with an event from Apply.
 func (w *Window) Add(e repository.LaneEvent, now Time) {
 	if e.Changed {
 		if l := w.lanes[e.Repo]; l != nil && w.IsParked(l.Tenant) {
@@ -102,14 +102,14 @@ func (w *Window) Add(e repository.LaneEvent, now Time) {
 	}
 	e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant)
 	if (e.ReadyMs > now.Ms || !w.divertToVariant(&e, priority, now)) && w.ReadyWindow.Add(&e, now.Ms) {
-		w.noteArrival(e.Tenant)
+		w.markUnscreened(e.Tenant)
 	}
 	x := w.recount()
 	x.Step = x.Step || w.blocked // the lane may have a higher priority than the one that waits for share
 	x.Page = x.Page || e.ReadyMs > now.Ms
 }
 
-// AddPage adds a part of a page. It returns the lanes that are new in the window, in the argument's memory.
+// AddPage adds a part of a page. It returns the lanes that are new in the window. The result overwrites the argument.
 func (w *Window) AddPage(lanes []repository.LaneEvent, now Time) (added []repository.LaneEvent) {
 	added = lanes[:0]
 	for i := range lanes {
@@ -118,15 +118,15 @@ func (w *Window) AddPage(lanes []repository.LaneEvent, now Time) (added []reposi
 			w.Skip(e)
 		} else if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.divertToVariant(e, e.Priority, now) && w.Fill(e) {
 			added = append(added, *e)
-			w.noteArrival(e.Tenant)
+			w.markUnscreened(e.Tenant)
 		}
 	}
 	w.recount()
 	return added
 }
 
-// divertToVariant queues a ready lane for the variant's workers if it belongs to them, and reports whether it did. In the window, stable workers would keep dropping it.
-// A parked tenant's lane always waits in the window, and the tenant's claim gets its priority.
+// divertToVariant queues a ready lane for the variant's workers if it belongs to them, and reports whether it did. A parked
+// tenant's lane is never diverted: it waits in the window, and may raise the priority of the tenant's claim.
 func (w *Window) divertToVariant(e *repository.LaneEvent, priority repository.Priority, now Time) bool {
 	if w.IsParked(e.Tenant) {
 		w.s.gate.raisePriority(e.Tenant, w, e.Priority, now)
@@ -146,32 +146,33 @@ func (w *Window) touch() *Effects {
 // recount updates the Scheduler's counts after a change of the window, and calls touch.
 func (w *Window) recount() *Effects {
 	s, grown := w.s, 0
-	for r, before := range w.counted {
+	for r, before := range w.pickable {
 		n := w.queues[r].ready
 		if w.blocked || w.closed {
 			n = 0
 		}
-		w.counted[r], s.ready[r], grown = n, s.ready[r]+n-before, grown+n-before
+		w.pickable[r], s.ready[r], grown = n, s.ready[r]+n-before, grown+n-before
 	}
 	s.newLanes += max(grown, 0)
 	if w.promoted {
-		s.promoted--
+		s.promotedWindows--
 	}
-	if w.promoted = w.counted[repository.PriorityHigh] > 0 && w.queues[repository.PriorityHigh].first().IsPromoted(); w.promoted {
-		s.promoted++
+	if w.promoted = w.pickable[repository.PriorityHigh] > 0 && w.queues[repository.PriorityHigh].first().IsPromoted(); w.promoted {
+		s.promotedWindows++
 	}
 	return w.touch()
 }
 
-// followBorrower hides the ready lanes while one of them waits for share, and shows them again afterwards.
-func (w *Window) followBorrower(now Time) {
+// updateBlocked blocks the window while one of its lanes waits for share, and unblocks it afterwards.
+func (w *Window) updateBlocked(now Time) {
 	b, was := w.borrower, w.blocked
-	_, queued := b.book.Queued()
-	w.blocked = b.book.waiting.Repo != ""
-	w.undecided = w.blocked && !queued && !b.held && now.Mono-b.waitSince < verdictWait
+	_, queued := b.ledger.Queued()
+	w.blocked = b.ledger.waiting.Repo != ""
+	w.undecided = w.blocked && !queued && !b.held && now.Mono-b.waitSince < homeAnswerWait
 	if was && !w.blocked && w.s.splits() { // the variant's lanes are reloaded from the ready index
-		if w.reroute(now); b.book.served.Repo != "" {
-			w.routeToVariant(b.book.served.Repo, "", repository.PriorityHigh) // so that it is picked first
+		w.reroute(now)
+		if b.ledger.served.Repo != "" {
+			w.routeToVariant(b.ledger.served.Repo, "", repository.PriorityHigh) // so that it is picked first
 		}
 	}
 	w.recount()
