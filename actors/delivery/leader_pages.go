@@ -58,7 +58,7 @@ func (pl *partitionLeader) readPage(w *readyWindow) {
 	page, found := indexPage{nowMs: pl.service.cfg.NowMs()}, false
 	w.g.lock()
 	w.BeginPage(page.nowMs)
-	fromMs := w.Wanted()
+	fromMs := w.PlanRead()
 	w.g.unlock()
 	for part := 1; part == 1 || page.next != nil; part++ {
 		err := pl.readPagePart(w, &page, fromMs)
@@ -80,7 +80,7 @@ func (pl *partitionLeader) readPage(w *readyWindow) {
 		if page.next == nil {
 			w.EndPage(page.backfilling, page.nextMs)
 			w.Screen()
-		} else if fromMs = w.Wanted(); page.nextMs > 0 {
+		} else if fromMs = w.PlanRead(); page.nextMs > 0 {
 			w.WakeAt(page.nextMs)
 		}
 		ready, _ := w.Pickable()

@@ -120,7 +120,7 @@ func (s *session) passesOn(requester *Connection, reserved int) (passes bool) {
 	if s.g.cfg.Load().FairBy == "" || s.inVariant() || !s.wantsReadySignal() {
 		return false
 	}
-	s.g.schedule(func() { passes = s.g.scheduler.Passes() })
+	s.g.schedule(func() { passes = s.g.scheduler.TryPass() })
 	if !passes {
 		return false
 	}

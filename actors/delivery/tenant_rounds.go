@@ -79,7 +79,7 @@ func (g *consumerGroup) survey(r *fair.Round, before [][]uint32) (byNode [][]uin
 			add(d.askLeader(ctx, p, r.Open, q))
 		}
 	}
-	if r.GivesUp(d.now()) {
+	if r.RecordSilence(d.now()) {
 		r.Add(d.answerRound(g, q, d.localReplicas(layout, r.Open), true))
 	}
 	return byNode

@@ -46,6 +46,6 @@
 //   - Keep one [Lender] for each pool whose home the node leads.
 //   - Do not hold the lock in a call whose name begins with Read. Such a call reads the applied state, and changes no shared data.
 //   - Let no entry be applied between [ReadState] and the call that gets its result.
-//   - Call [Scheduler.Passes] before [Scheduler.Pick] if other nodes can serve the worker too.
+//   - Call [Scheduler.TryPass] before [Scheduler.Pick] if other nodes can serve the worker too.
 //   - End each [Pick] with Skip, PutBack, Drop or a successful Divert, or as a [Grant].
 package fair

@@ -40,7 +40,6 @@ type queuedRequest struct {
 	bids               []string              // the listed tenants, in the order of their turns
 	nextTenant         string                // the listed tenant whose turn it is
 	behind             bool                  // nextTenant or the group is new, or others have passed its turn
-	overdue            bool                  // nextTenant or the group is overdue
 	redirected         bool                  // a reply has named another tenant, so the waiting lane is being replaced
 	charged            bool                  // the ticket has used the turns of its tenant and its group
 }

@@ -69,7 +69,7 @@ type turnOrder struct {
 // orderByTurns moves the requests of the groups and tenants with the earliest turns to the front.
 func (l *loanQueue) orderByTurns(homes []*Home) {
 	for i := range l.requests {
-		l.requests[i].overdue, l.requests[i].behind = false, false
+		l.requests[i].behind = false
 	}
 	for r := range repository.Priority(repository.Priorities) {
 		if len(homes) > 1 {
@@ -128,7 +128,7 @@ func (l *loanQueue) rearrange(c contest, weights repository.Fairness) {
 		}
 		o.lastName = b.name
 		if x.bids = append(x.bids, b.name); len(x.bids) == 1 {
-			x.nextTenant, x.overdue, order = b.name, x.overdue || b.turn == overdueTurn, append(order, b.place)
+			x.nextTenant, order = b.name, append(order, b.place)
 			x.behind = x.behind || b.turn < o.now || o.unserved[b.name]
 		}
 	}

@@ -65,7 +65,7 @@ func (w *indexedWindow) readPart(n int) {
 		w.page, w.pageMs = &repository.LaneEvent{}, w.nowMs
 		w.BeginPage(w.nowMs)
 	}
-	fromMs := w.Wanted()
+	fromMs := w.PlanRead()
 	for _, e := range w.index {
 		switch {
 		case compareRecords(e, *w.page) <= 0 || e.IndexMs < fromMs[e.Priority]:

@@ -169,7 +169,7 @@ func (w *ReadyWindow) Rewind() {
 }
 
 // BeginPage must be called before a page is read, so that events during the read are not lost. A page covers the lanes
-// that are ready at nowMs. The caller reads it in parts: it calls Wanted, and then Fill for each of the next lanes.
+// that are ready at nowMs. The caller reads it in parts: it calls PlanRead, and then Fill for each of the next lanes.
 func (w *ReadyWindow) BeginPage(nowMs int64) {
 	w.paging, w.unindexed, w.pageCut, w.nextReadyMs = true, false, false, 0
 	for r := range w.queues {
@@ -187,8 +187,8 @@ func (w *ReadyWindow) BeginPage(nowMs int64) {
 	}
 }
 
-// Wanted returns, for each priority, the index time from which the page must read on. If a priority is full, only its refills continue.
-func (w *ReadyWindow) Wanted() (fromMs [repository.Priorities]int64) {
+// PlanRead returns, for each priority, the index time from which the page must read on. If a priority is full, only its refills continue.
+func (w *ReadyWindow) PlanRead() (fromMs [repository.Priorities]int64) {
 	for r := range w.queues {
 		q := &w.queues[r]
 		if q.isFull() && q.fromMs != neverMs && q.readMs != 0 { // always read some lanes, because the caller may divert them

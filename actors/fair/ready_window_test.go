@@ -68,7 +68,7 @@ func TestWindowPages(t *testing.T) {
 		t.Error("wants a page while one is read")
 	}
 	for i := range 4 {
-		if w.Fill(event(fmt.Sprint(i), repository.PriorityNormal, 0)); (w.Wanted()[repository.PriorityNormal] == 0) != (i < 3) {
+		if w.Fill(event(fmt.Sprint(i), repository.PriorityNormal, 0)); (w.PlanRead()[repository.PriorityNormal] == 0) != (i < 3) {
 			t.Errorf("after lane %d: room is wrong", i)
 		}
 	}

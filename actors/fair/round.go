@@ -16,7 +16,7 @@ import (
 //
 //  1. Its Grant is submitted, and becomes a claim. The tenant may have been screened before (screen.go).
 //  2. BeginRound announces all new claims. The caller calls Read and Ask, and sends the request to the leaders of all partitions,
-//     which answer with their tallies and claims (answer.go). The caller passes each answer to Add, and calls GivesUp and EndRound.
+//     which answer with their tallies and claims (answer.go). The caller passes each answer to Add, and calls RecordSilence and EndRound.
 //  3. A grant that fits is proposed. Its claim counts until the grant is applied. From then on, the grant counts in the tally.
 //  4. Any other grant fails. Its lane returns to the window, which parks the tenant. One waiting claim stays for that window,
 //     and stands for the tenant's first packet there.
@@ -198,9 +198,9 @@ func (t *roundTenant) add(x *peerv1.TenantUse) {
 	}
 }
 
-// GivesUp records which partitions have not answered, and reports whether there are some and all have been silent for too long. If
+// RecordSilence records which partitions have not answered, and reports whether there are some and all have been silent for too long. If
 // so, the caller answers for them from its own replicas, as far as it has any.
-func (r *Round) GivesUp(now Time) bool {
+func (r *Round) RecordSilence(now Time) bool {
 	before := r.missingSince
 	r.missingSince, r.gaveUp = map[uint32]time.Duration{}, len(r.Open) > 0
 	for _, p := range r.Open {

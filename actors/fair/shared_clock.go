@@ -68,9 +68,9 @@ func (s *Scheduler) front() front {
 	return front{}
 }
 
-// Passes decides whether a worker should first ask the other nodes, and counts that against passesPerNotice. If so, the caller
+// TryPass decides whether a worker should first ask the other nodes, and counts that against passesPerNotice. If so, the caller
 // returns the worker's credit, and offers its lanes again.
-func (s *Scheduler) Passes() (passes bool) {
+func (s *Scheduler) TryPass() (passes bool) {
 	own := s.front()
 	for _, x := range s.sharedClock.others {
 		// A node whose clock is far behind has missed notices. The next lease here corrects its clock.

@@ -70,7 +70,7 @@ func (x *worker) tell(n *node, f func()) {
 func (x *worker) ask(n *node, credit int) {
 	id, at := x.c.w.groups[x.group].ID, slices.Index(x.c.nodes, n)
 	again := func() { x.c.after(0, func() { x.ask(n, 1) }) }
-	if n.Passes(id) {
+	if n.TryPass(id) {
 		x.tell(n, func() {
 			x.free += credit
 			x.lend()

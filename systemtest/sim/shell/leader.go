@@ -161,7 +161,7 @@ func (p *part) page() {
 			for next, first := []byte(nil), true; (first || next != nil) && err == nil; first = false {
 				var lanes []repository.LaneEvent
 				var nextMs int64
-				lanes, next, nextMs, err = m.ReadyLanesFrom(id, p.Wanted(), next, now.Ms, pageLanes, nil)
+				lanes, next, nextMs, err = m.ReadyLanesFrom(id, p.PlanRead(), next, now.Ms, pageLanes, nil)
 				if p.AddPage(lanes, now); nextMs > 0 {
 					p.WakeAt(nextMs)
 				}

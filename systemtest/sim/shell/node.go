@@ -54,8 +54,8 @@ func (n *Node) group(id repository.GroupID) *group {
 	return nil
 }
 
-// Passes reports whether a worker should first ask the other nodes.
-func (n *Node) Passes(id repository.GroupID) bool { return n.IsReady(id) && n.group(id).Passes() }
+// TryPass reports whether a worker should first ask the other nodes.
+func (n *Node) TryPass(id repository.GroupID) bool { return n.IsReady(id) && n.group(id).TryPass() }
 
 // configure creates or updates a group, and returns it.
 func (n *Node) configure(cfg *repository.GroupConfig) *group {
