@@ -23348,10 +23348,7 @@ type Setting struct {
 	// RemovedBy is a word that the flag accepts as another spelling of 0.
 	RemovedBy string `protobuf:"bytes,10,opt,name=removed_by,json=removedBy,proto3" json:"removed_by,omitempty"`
 	// If `fixed` is true, the setting cannot be changed after its object has been created.
-	Fixed bool `protobuf:"varint,11,opt,name=fixed,proto3" json:"fixed,omitempty"`
-	// FeatureLevel is the level that a cluster needs before the setting may differ from 0. Feature is the feature's name in the error message.
-	FeatureLevel  uint32 `protobuf:"varint,12,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	Feature       string `protobuf:"bytes,13,opt,name=feature,proto3" json:"feature,omitempty"`
+	Fixed         bool `protobuf:"varint,11,opt,name=fixed,proto3" json:"fixed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -23461,20 +23458,6 @@ func (x *Setting) GetFixed() bool {
 		return x.Fixed
 	}
 	return false
-}
-
-func (x *Setting) GetFeatureLevel() uint32 {
-	if x != nil {
-		return x.FeatureLevel
-	}
-	return 0
-}
-
-func (x *Setting) GetFeature() string {
-	if x != nil {
-		return x.Feature
-	}
-	return ""
 }
 
 // Header describes an HTTP request header that the route reads.
@@ -24360,7 +24343,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xafI\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\x95E\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x94\x01\n" +
@@ -24406,37 +24389,35 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"R\fvariantMatch\x88\x01\x01\x12\xe0\x01\n" +
 	"\x14variant_max_failures\x18! \x01(\rB\xa8\x01\xe2\xf3\x18\r\b\x01\x12\avariant0\x01\xe2\xf9\x18\x92\x01\n" +
 	"dstop the variant when more than `PERCENT` of its last 100 settlements failed, such as 20%; 0%: never\x1a\a  until*\x0102\x0510000:\x17hundredths of a percentH\vR\x12variantMaxFailures\x88\x01\x01\x12:\n" +
-	"\x0fvariant_stopped\x18\" \x01(\tB\x11\xe2\xf3\x18\r\b\x03\x12\avariant8\x01R\x0evariantStopped\x12\x83\x02\n" +
-	"\x05repos\x18( \x03(\tB\xec\x01\xe2\xf3\x18\x05\b\x03Z\x01*\xe2\xf9\x18\xde\x01\n" +
-	"\xab\x01take only the repositories that match a `LIST` of patterns: names, or prefixes such as 'acme/*'; a leading ! excludes; comma-separated or repeated; cannot be changed later\x1a\frepositories\"\x05startX\x01`\bj\x15a group with a filterR\x05repos\x12\xb6\x01\n" +
-	"\x05kinds\x18) \x03(\tB\x9f\x01\xe2\xf3\x18\x05\b\x03Z\x01*\xe2\xf9\x18\x91\x01\n" +
-	"ftake only the packets whose kind matches a `LIST` of patterns, which are written like those of --repos\x1a\x05kinds\"\x05reposX\x01`\bj\x15a group with a filterR\x05kinds\x12~\n" +
-	"\x06paused\x18* \x01(\bBa\xe2\xf9\x18]\n" +
-	"7deliver no packets; group pause and group resume set it\x12\x00\x1a\x06paused\"\x05kinds`\bj\x0fpausing a groupH\fR\x06paused\x88\x01\x01\x12\x85\x02\n" +
-	"\tnewest_by\x182 \x01(\tB\xe2\x01\xe2\xf9\x18\xdd\x01\n" +
-	"\x95\x01of a repository's waiting packets with the same value of `NAME` (repo, kind, or metadata as in meta:branch), deliver only the newest; \"\": deliver all\x1a\tnewest by2\x03256:\x0ebytes of UTF-8`\vj!delivering only the newest packetH\rR\bnewestBy\x88\x01\x01\x12\xd0\x01\n" +
-	"\bdebounce\x183 \x01(\v2\x19.google.protobuf.DurationB\x98\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18\x8d\x01\n" +
+	"\x0fvariant_stopped\x18\" \x01(\tB\x11\xe2\xf3\x18\r\b\x03\x12\avariant8\x01R\x0evariantStopped\x12\xea\x01\n" +
+	"\x05repos\x18( \x03(\tB\xd3\x01\xe2\xf3\x18\x05\b\x03Z\x01*\xe2\xf9\x18\xc5\x01\n" +
+	"\xab\x01take only the repositories that match a `LIST` of patterns: names, or prefixes such as 'acme/*'; a leading ! excludes; comma-separated or repeated; cannot be changed later\x1a\frepositories\"\x05startX\x01R\x05repos\x12\x9c\x01\n" +
+	"\x05kinds\x18) \x03(\tB\x85\x01\xe2\xf3\x18\x05\b\x03Z\x01*\xe2\xf9\x18x\n" +
+	"ftake only the packets whose kind matches a `LIST` of patterns, which are written like those of --repos\x1a\x05kinds\"\x05reposX\x01R\x05kinds\x12k\n" +
+	"\x06paused\x18* \x01(\bBN\xe2\xf9\x18J\n" +
+	"7deliver no packets; group pause and group resume set it\x12\x00\x1a\x06paused\"\x05kindsH\fR\x06paused\x88\x01\x01\x12\xe0\x01\n" +
+	"\tnewest_by\x182 \x01(\tB\xbd\x01\xe2\xf9\x18\xb8\x01\n" +
+	"\x95\x01of a repository's waiting packets with the same value of `NAME` (repo, kind, or metadata as in meta:branch), deliver only the newest; \"\": deliver all\x1a\tnewest by2\x03256:\x0ebytes of UTF-8H\rR\bnewestBy\x88\x01\x01\x12\xc1\x01\n" +
+	"\bdebounce\x183 \x01(\v2\x19.google.protobuf.DurationB\x89\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18\x7f\n" +
 	"awith --newest-by, deliver a packet only once its value has been quiet for `DURATION`; 0s: at once\x1a\n" +
-	"  debounce*\x031ms2\a24h0m0sB\x00`\vj\n" +
-	"a debounceR\bdebounce\x12\xbf\x01\n" +
-	"\fdebounce_max\x184 \x01(\v2\x19.google.protobuf.DurationB\x80\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18v\n" +
-	"Kunder a steady flow, end the wait of --debounce after `DURATION`; 0s: never\x1a\t  at most*\x031ms2\a24h0m0sB\x00`\vj\n" +
-	"a debounceR\vdebounceMax\x12\x94\x01\n" +
-	"\x0fstop_superseded\x185 \x01(\bBf\xe2\xf9\x18b\n" +
-	".with --newest-by, also stop a packet in flight\x1a\x11  stop superseded`\vj\x1bstopping superseded packetsH\x0eR\x0estopSuperseded\x88\x01\x01\x12\xbe\x01\n" +
-	"\vrate_period\x186 \x01(\v2\x19.google.protobuf.DurationB\x81\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18w\n" +
-	"2the window of the rate limit; --rate-limit sets it\x12\x00*\x021s2\a24h0m0sB\x00`\vj.a rate limit for a longer period than a secondR\n" +
-	"ratePeriod\x12\x80\x02\n" +
-	"\x06budget\x187 \x01(\rB\xe2\x01\xe2\xf3\x18\x1db\rbudget_periodj\fmore_budgets\xe2\xf9\x18\xbc\x01\n" +
+	"  debounce*\x031ms2\a24h0m0sB\x00R\bdebounce\x12\xb0\x01\n" +
+	"\fdebounce_max\x184 \x01(\v2\x19.google.protobuf.DurationBr\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18h\n" +
+	"Kunder a steady flow, end the wait of --debounce after `DURATION`; 0s: never\x1a\t  at most*\x031ms2\a24h0m0sB\x00R\vdebounceMax\x12u\n" +
+	"\x0fstop_superseded\x185 \x01(\bBG\xe2\xf9\x18C\n" +
+	".with --newest-by, also stop a packet in flight\x1a\x11  stop supersededH\x0eR\x0estopSuperseded\x88\x01\x01\x12\x8b\x01\n" +
+	"\vrate_period\x186 \x01(\v2\x19.google.protobuf.DurationBO\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18E\n" +
+	"2the window of the rate limit; --rate-limit sets it\x12\x00*\x021s2\a24h0m0sB\x00R\n" +
+	"ratePeriod\x12\xf4\x01\n" +
+	"\x06budget\x187 \x01(\rB\xd6\x01\xe2\xf3\x18\x1db\rbudget_periodj\fmore_budgets\xe2\xf9\x18\xb0\x01\n" +
 	"\x83\x01deliver packets that together cost at most `N` per second, or per minute, hour or day, such as 40000/m or 40000/m,1M/d; 0: no limit\x1a\x06budget\"\n" +
 	"rate_limit2\n" +
-	"4000000000B\bno limit`\vj\ba budgetH\x0fR\x06budget\x88\x01\x01\x12\x93\x01\n" +
-	"\rbudget_period\x188 \x01(\v2\x19.google.protobuf.DurationBS\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18I\n" +
-	"*the window of the budget; --budget sets it\x12\x00*\x021s2\a24h0m0sB\x00`\vj\ba budgetR\fbudgetPeriod\x12\xb9\x01\n" +
-	"\rmax_in_flight\x189 \x01(\rB\x8f\x01\xe2\xf9\x18\x8a\x01\n" +
-	">let all workers together hold at most `N` packets; 0: no limit\x1a\rmax in flight\"\x06budget2\a1000000B\bno limit`\vj\x1ca limit on packets in flightH\x10R\vmaxInFlight\x88\x01\x01\x12\xea\x01\n" +
-	"\afair_by\x18< \x01(\tB\xcb\x01\xe2\xf9\x18\xc6\x01\n" +
-	"\x8d\x01let tenants take turns; `NAME` is owner (a repository's name up to its first /), or metadata as in meta:customer; \"\": repositories take turns\x1a\afair by2\x03256:\x0ebytes of UTF-8`\x0fj\x14a group with tenantsH\x11R\x06fairBy\x88\x01\x01\x12\xe1\x01\n" +
+	"4000000000B\bno limitH\x0fR\x06budget\x88\x01\x01\x12\x87\x01\n" +
+	"\rbudget_period\x188 \x01(\v2\x19.google.protobuf.DurationBG\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18=\n" +
+	"*the window of the budget; --budget sets it\x12\x00*\x021s2\a24h0m0sB\x00R\fbudgetPeriod\x12\x97\x01\n" +
+	"\rmax_in_flight\x189 \x01(\rBn\xe2\xf9\x18j\n" +
+	">let all workers together hold at most `N` packets; 0: no limit\x1a\rmax in flight\"\x06budget2\a1000000B\bno limitH\x10R\vmaxInFlight\x88\x01\x01\x12\xd2\x01\n" +
+	"\afair_by\x18< \x01(\tB\xb3\x01\xe2\xf9\x18\xae\x01\n" +
+	"\x8d\x01let tenants take turns; `NAME` is owner (a repository's name up to its first /), or metadata as in meta:customer; \"\": repositories take turns\x1a\afair by2\x03256:\x0ebytes of UTF-8H\x11R\x06fairBy\x88\x01\x01\x12\xe1\x01\n" +
 	"\rtenant_weight\x18= \x03(\v2..waystation.v1.GroupSettings.TenantWeightEntryB\x8b\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18\x80\x01\n" +
 	"Vgive a tenant N times the usual share, as `TENANT=N`; 0 removes the weight; repeatable\x1a\v  weight of*\x0112\x041000B\x10the usual weightR\ftenantWeight\x12\x9d\x02\n" +
 	"\x14tenant_max_in_flight\x18> \x03(\v23.waystation.v1.GroupSettings.TenantMaxInFlightEntryB\xb6\x01\xe2\xf3\x18\a\b\x030\x05r\x01*\xe2\xf9\x18\xa6\x01\n" +
@@ -24444,27 +24425,27 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x11tenant_rate_limit\x18? \x03(\v21.waystation.v1.GroupSettings.TenantRateLimitEntryB\xbf\x01\xe2\xf3\x18\a\b\x030\x05r\x01*\xe2\xf9\x18\xaf\x01\n" +
 	"\x9b\x01deliver at most this many packets of each tenant, or of one tenant, as `[TENANT=]RATE`, such as 100/h or acme=1000/h; otherwise like --tenant-max-in-flight\x1a\x0f  rate limit ofR\x0ftenantRateLimit\x12\x86\x02\n" +
 	"\rtenant_budget\x18@ \x03(\v2..waystation.v1.GroupSettings.TenantBudgetEntryB\xb0\x01\xe2\xf3\x18\a\b\x030\x05r\x01*\xe2\xf9\x18\xa0\x01\n" +
-	"\x90\x01deliver packets of at most this cost for each tenant, or for one tenant, as `[TENANT=]RATE`, such as 1M/d; otherwise like --tenant-max-in-flight\x1a\v  budget ofR\ftenantBudget\x12\x95\x01\n" +
-	"\x10more_rate_limits\x18A \x01(\tBf\xe2\xf9\x18b\n" +
-	"9further windows of the rate limit; --rate-limit sets them\x12\x00`\x0fj!a rate limit with several windowsH\x12R\x0emoreRateLimits\x88\x01\x01\x12\x82\x01\n" +
-	"\fmore_budgets\x18B \x01(\tBZ\xe2\xf9\x18V\n" +
-	"1further windows of the budget; --budget sets them\x12\x00`\x0fj\x1da budget with several windowsH\x13R\vmoreBudgets\x88\x01\x01\x12\xb5\x01\n" +
-	"\x05limit\x18C \x01(\tB\x99\x01\xe2\xf9\x18\x94\x01\n" +
-	"Nalso keep to the shared limit `NAME`, together with its other groups; \"\": none\x1a\fshared limit\"\rmax_in_flight2\x03128:\x0ebytes of UTF-8`\x0fj\x0ea shared limitH\x14R\x05limit\x88\x01\x01\x12\xcd\x01\n" +
-	"\ton_expiry\x18F \x01(\tB\xaa\x01\xe2\xf9\x18\xa5\x01\n" +
-	"``NAME` of what happens to a packet that expires: it becomes a dead letter, or the group drops it\x1a\ton expiry\"\ftime_to_liveJ\x04deadJ\x06delete`\x11j\x18deleting expired packetsH\x15R\bonExpiry\x88\x01\x01\x12\xc0\x01\n" +
-	"\tlate_done\x18G \x01(\bB\x9d\x01\xe2\xf9\x18\x98\x01\n" +
-	"faccept a packet as done even if its lease has ended, so that a slow worker does not repeat it for ever\x1a\tlate done\"\x05lease`\x11j\x1aaccepting late settlementsH\x16R\blateDone\x88\x01\x01\x12\xb4\x01\n" +
-	"\x06labels\x18H \x03(\v2(.waystation.v1.GroupSettings.LabelsEntryBr\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18h\n" +
-	"Hattach a note to the group, as `NAME=TEXT`; NAME= removes it; repeatable\x1a\x05label`\x11j\x13a group with labelsR\x06labels\x12\xca\x01\n" +
-	"\bstateful\x18P \x01(\bB\xa8\x01\xe2\xf9\x18\xa3\x01\n" +
-	"\x80\x01keep a state of up to 256 KiB for each repository, which changes when a packet is done; a dead letter then blocks its repository\x1a\bstatefulX\x01`\x13j\x10a stateful groupH\x17R\bstateful\x88\x01\x01\x12\xc1\x01\n" +
-	"\tstate_ttl\x18Q \x01(\v2\x19.google.protobuf.DurationB\x88\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18~\n" +
+	"\x90\x01deliver packets of at most this cost for each tenant, or for one tenant, as `[TENANT=]RATE`, such as 1M/d; otherwise like --tenant-max-in-flight\x1a\v  budget ofR\ftenantBudget\x12p\n" +
+	"\x10more_rate_limits\x18A \x01(\tBA\xe2\xf9\x18=\n" +
+	"9further windows of the rate limit; --rate-limit sets them\x12\x00H\x12R\x0emoreRateLimits\x88\x01\x01\x12a\n" +
+	"\fmore_budgets\x18B \x01(\tB9\xe2\xf9\x185\n" +
+	"1further windows of the budget; --budget sets them\x12\x00H\x13R\vmoreBudgets\x88\x01\x01\x12\xa3\x01\n" +
+	"\x05limit\x18C \x01(\tB\x87\x01\xe2\xf9\x18\x82\x01\n" +
+	"Nalso keep to the shared limit `NAME`, together with its other groups; \"\": none\x1a\fshared limit\"\rmax_in_flight2\x03128:\x0ebytes of UTF-8H\x14R\x05limit\x88\x01\x01\x12\xb1\x01\n" +
+	"\ton_expiry\x18F \x01(\tB\x8e\x01\xe2\xf9\x18\x89\x01\n" +
+	"``NAME` of what happens to a packet that expires: it becomes a dead letter, or the group drops it\x1a\ton expiry\"\ftime_to_liveJ\x04deadJ\x06deleteH\x15R\bonExpiry\x88\x01\x01\x12\xa0\x01\n" +
+	"\tlate_done\x18G \x01(\bB~\xe2\xf9\x18z\n" +
+	"faccept a packet as done even if its lease has ended, so that a slow worker does not repeat it for ever\x1a\tlate done\"\x05leaseH\x16R\blateDone\x88\x01\x01\x12\x9d\x01\n" +
+	"\x06labels\x18H \x03(\v2(.waystation.v1.GroupSettings.LabelsEntryB[\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18Q\n" +
+	"Hattach a note to the group, as `NAME=TEXT`; NAME= removes it; repeatable\x1a\x05labelR\x06labels\x12\xb6\x01\n" +
+	"\bstateful\x18P \x01(\bB\x94\x01\xe2\xf9\x18\x8f\x01\n" +
+	"\x80\x01keep a state of up to 256 KiB for each repository, which changes when a packet is done; a dead letter then blocks its repository\x1a\bstatefulX\x01H\x17R\bstateful\x88\x01\x01\x12\xac\x01\n" +
+	"\tstate_ttl\x18Q \x01(\v2\x19.google.protobuf.DurationBt\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18j\n" +
 	"Fdelete a repository's state after it was idle for `DURATION`; 0: never\x1a\tstate ttl*\x021s2\n" +
-	"87600h0m0sB\x05never`\x13j\x10a stateful groupR\bstateTtl\x12\xaf\x01\n" +
-	"\tmax_depth\x18R \x01(\rB\x8c\x01\xe2\xf9\x18\x87\x01\n" +
+	"87600h0m0sB\x05neverR\bstateTtl\x12\x99\x01\n" +
+	"\tmax_depth\x18R \x01(\rBw\xe2\xf9\x18s\n" +
 	"Oend a chain of next packets at depth `N`, to stop a loop; 0 or unlimited: never\x1a\tmax depth2\n" +
-	"4294967295B\tunlimited`\x13j\x10a limit on depthH\x18R\bmaxDepth\x88\x01\x01\x1a[\n" +
+	"4294967295B\tunlimitedH\x18R\bmaxDepth\x88\x01\x01\x1a[\n" +
 	"\x12KindResultTtlEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
 	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\x1a?\n" +
@@ -24936,7 +24917,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06others\x18\a \x03(\x04B\x06\xe2\xf3\x18\x02\b\x03R\x06others\x12,\n" +
 	"\x0emore_may_exist\x18\b \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\fmoreMayExist\x122\n" +
 	"\x11unordered_repo_id\x18\t \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId:'\xd2\xf3\x18#\n" +
-	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xf3\v\n" +
+	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xcb\v\n" +
 	"\x11NamespaceSettings\x12\xa5\x01\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationBl\xe2\xf9\x18h\n" +
 	"2let a packet wait for `DURATION` before it expires\x1a\tretention*\x021m2\x053650dB\x13the cluster's valueR\aclusterR\tretention\x12\x9b\x01\n" +
@@ -24954,9 +24935,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"disk bytes*\x041KiB2\a1024TiBB\x04noneR\x04noneH\x03R\tdiskBytes\x88\x01\x01\x12\xa3\x01\n" +
 	"\x04keep\x18\a \x01(\v2\x19.google.protobuf.DurationBt\xe2\xf9\x18p\n" +
 	"Ikeep a settled packet for `DURATION`, so that a group can seek back to it\x1a\fkeep settled*\x021s2\x053650dB\x04noneR\x04noneR\x04keep\x12-\n" +
-	"\x06limits\x18\b \x01(\v2\x15.waystation.v1.LimitsR\x06limits\x12\xde\x01\n" +
-	"\rallow_untaken\x18\t \x01(\bB\xb3\x01\xe2\xf9\x18\xae\x01\n" +
-	"upackets that no group takes are sent on purpose: do not report them, and delete them at the retention or to make room\x1a\rallow untaken`\x14j$allowing packets that no group takesH\x04R\fallowUntaken\x88\x01\x01:\x04\xd8\xf3\x18\x01B\x13\n" +
+	"\x06limits\x18\b \x01(\v2\x15.waystation.v1.LimitsR\x06limits\x12\xb6\x01\n" +
+	"\rallow_untaken\x18\t \x01(\bB\x8b\x01\xe2\xf9\x18\x86\x01\n" +
+	"upackets that no group takes are sent on purpose: do not report them, and delete them at the retention or to make room\x1a\rallow untakenH\x04R\fallowUntaken\x88\x01\x01:\x04\xd8\xf3\x18\x01B\x13\n" +
 	"\x11_max_packet_bytesB\x12\n" +
 	"\x10_backlog_packetsB\x10\n" +
 	"\x0e_backlog_bytesB\r\n" +
@@ -25797,7 +25778,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\ffrom_request\x18\x04 \x01(\tR\vfromRequest\x12!\n" +
 	"\frequest_only\x18\x05 \x01(\bR\vrequestOnly\x124\n" +
 	"\x05shown\x18\x06 \x01(\x0e2\x1e.waystation.v1.JsonField.ShownR\x05shown\x12\x14\n" +
-	"\x05after\x18\a \x01(\tR\x05after\"\xd3\x02\n" +
+	"\x05after\x18\a \x01(\tR\x05after\"\x94\x02\n" +
 	"\aSetting\x12\x12\n" +
 	"\x04help\x18\x01 \x01(\tR\x04help\x12\x17\n" +
 	"\x04flag\x18\x02 \x01(\tH\x00R\x04flag\x88\x01\x01\x12\x14\n" +
@@ -25811,9 +25792,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"removed_by\x18\n" +
 	" \x01(\tR\tremovedBy\x12\x14\n" +
-	"\x05fixed\x18\v \x01(\bR\x05fixed\x12#\n" +
-	"\rfeature_level\x18\f \x01(\rR\ffeatureLevel\x12\x18\n" +
-	"\afeature\x18\r \x01(\tR\afeatureB\a\n" +
+	"\x05fixed\x18\v \x01(\bR\x05fixedB\a\n" +
 	"\x05_flagB\a\n" +
 	"\x05_zero*)\n" +
 	"\bPriority\x12\n" +
