@@ -124,17 +124,3 @@ func (t *groupModel) leftoverKeys(w *world, g int) string {
 	}
 	return fmt.Sprintf("deleted groups have %d keys in partition %d, from %s on", n, g, hexOf(first))
 }
-
-// deferUnorderedDrops leaves a drop command for the next entry if this entry already drops a group with a
-// higher id. actors.Partition.DropCommand gives the same guarantee.
-func deferUnorderedDrops(commands []leaderCommand) (now, later []leaderCommand) {
-	var highest repository.GroupID
-	for _, c := range commands {
-		if c.dropGroup != 0 && c.dropGroup < highest {
-			later = append(later, c)
-			continue
-		}
-		now, highest = append(now, c), max(highest, c.dropGroup)
-	}
-	return now, later
-}

@@ -159,7 +159,7 @@ func (d *partitionLeader) proposeNext() bool {
 	}
 	e.settles, e.grants, e.groups = d.settles, d.grants, d.groups
 	d.settles, d.grants, d.groups = nil, nil, nil
-	e.commands, d.commands = deferUnorderedDrops(d.commands)
+	e.commands, d.commands = d.commands, nil
 	for i := range e.settles {
 		d.g.w.addPlan(&e.settles[i].cmd)
 		b.AddSettle(&e.settles[i].cmd)
