@@ -74,7 +74,8 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, e turn) out
 	case e.barredFor != "":
 		result = outcome{verdict: barred, reason: e.barredFor}
 	default:
-		if result = s.checkLevel(ctx, conn, packet); result.verdict == accepted {
+		result = s.checkLevel(ctx, conn, packet)
+		if result.verdict == accepted {
 			result = publish(ctx, conn, packet, e.timeLimit())
 		}
 	}

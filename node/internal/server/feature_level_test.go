@@ -11,11 +11,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"google.golang.org/grpc/codes"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/server"
 )
 
@@ -147,4 +150,14 @@ func TestClusterBelowTheOldestLevelIsRaisedBeforeItServes(t *testing.T) {
 	testkit.Equal(t, "level", n.describe().GetFeatureLevel(), feature.Oldest)
 	testkit.Equal(t, "format", string(testkit.Must(os.ReadFile(filepath.Join(dir, "state", "FORMAT")))), "waystation state 21\n")
 	n.publish("acme/api", "x")
+}
+
+// The first levels know no keys.
+func TestClusterBelowTheOldestLevelStoresItsFirstKey(t *testing.T) {
+	t.Parallel()
+	key := apikey.New()
+	keyed := func(c *config.Config) { c.Security.RequireKeys, c.Security.AdminKeyFile = true, keyFile(t, key) }
+	root := keyHolder{t: t, n: startWith(t, dataDir(t), server.Hooks{FeatureLevel: feature.First}, keyed), key: key}
+	await(t, "the cluster to store the first key", func() bool { return root.keys(`{"cluster":true}`)["admin-key-file"] != nil })
+	root.with("").want("Publish", packetFor("r"), codes.Unauthenticated)
 }

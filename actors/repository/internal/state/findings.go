@@ -40,7 +40,8 @@ func (st *Partition) FindValue(p *wire.Packet, by string) (v FoundValue, ok bool
 }
 
 func findValue(p *wire.Packet, by string, anyCase, knowsSends bool) (v FoundValue, ok bool) {
-	if v.Hash, ok = (&record.Newest{NewestBy: by}).ValueOf(p, anyCase); !ok {
+	v.Hash, ok = (&record.Newest{NewestBy: by}).ValueOf(p, anyCase)
+	if !ok {
 		return v, false
 	}
 	from := wire.ProvenanceOf(p.Raw)
