@@ -178,5 +178,8 @@ func TestTenantsWithOnePacketInFlightGetTheirPartOfASharedLimit(t *testing.T) {
 		}
 		other.Wait()
 		wantWithinATenth(t, "packets of the tenants, and of the other group", []int{strings.Count(got, "a"), strings.Count(got, "b"), second}, 58, 58, 116)
+		if lead := strings.Count(got, "a") - strings.Count(got, "b"); max(lead, -lead) > 5 {
+			t.Errorf("one tenant is %d packets ahead: %s", lead, got)
+		}
 	})
 }

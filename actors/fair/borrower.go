@@ -168,6 +168,9 @@ func (b *Borrower) chooseLane(a *repository.Allowance, workers Workers, now Time
 				fronts.Tenants[r] = w.TenantFronts(r, hasWorker)
 			}
 		}
+		if c := &b.ledger.waiting; c.Tenant == "" && !c.trial && w.HasTenants() && w.lanes[c.Repo] != nil {
+			c.Tenant = w.lanes[c.Repo].Tenant // the lane may have begun to wait before the group had tenants
+		}
 		b.hasReadyLanes = w.blocked || len(w.variant.repos) > 0 || fronts.Repos != [repository.Priorities]string{}
 	}
 	waiting := b.ledger.waiting.Repo

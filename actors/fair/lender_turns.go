@@ -88,7 +88,7 @@ func (l *loanQueue) orderByTurns(homes []*Home) {
 
 // bid says that a request could use a turn of its group, or of one of its tenants.
 type bid struct {
-	place int // in loanQueue.askers
+	place int // in loanQueue.requests
 	name  string
 	turn  float64
 }
@@ -236,10 +236,11 @@ func (x *allotment) isForWrongTenant() bool {
 }
 
 // chargeReusedShare counts a wait that has ended without a loan: the partition has reused a share of its own. Otherwise the
-// turns would stand still, and each answer would name the same tenants.
+// turns would stand still, and each answer would name the same tenants. A partition with a cap of 0 cannot have reused
+// anything: its wait has ended for another reason, such as the tenant's own limit.
 func (l *loanQueue) chargeReusedShare(x *queuedRequest) {
 	o := l.orders[contest{group: x.Group, priority: x.Priority}]
-	if o != nil && x.Ticket != 0 && !x.charged && x.Tenants[0] != "" && x.Queued {
+	if o != nil && x.Ticket != 0 && !x.charged && x.Tenants[0] != "" && x.Queued && x.Cap[x.Lacks] > 0 {
 		o.charge(x.Tenants[0], slices.Max(x.Need[:]), l.plannedAt)
 	}
 }
