@@ -9,7 +9,8 @@ import (
 )
 
 // Packets cost more than their senders estimated, and the handlers report the real cost. Once the reported costs exhaust the budget, all
-// partitions must stop delivering. Each handler may start one more packet before its report takes effect.
+// partitions must stop delivering. When the budget is almost spent, each handler may be running a packet at its estimate, and may start
+// one more before its report takes effect.
 func TestReportedCostStopsAllPartitions(t *testing.T) {
 	const minutes = 3
 	for _, c := range []struct {
@@ -22,6 +23,7 @@ func TestReportedCostStopsAllPartitions(t *testing.T) {
 		{1000, 1, 300, 1, 20 * time.Millisecond, 0},
 		{1000, 1, 300, 1, 2 * time.Second, 20},
 		{10_000, 1, 500, 4, 2 * time.Second, 0},
+		{8_100, 1, 500, 4, 2 * time.Second, 0},
 		{10_000, 400, 500, 4, 2 * time.Second, 0},
 		{10_000, 500, 500, 4, 2 * time.Second, 0},
 	} {
@@ -41,7 +43,7 @@ func TestReportedCostStopsAllPartitions(t *testing.T) {
 					log = append(log, timedDelivery{at: time.Now()})
 				}
 				filling := int((c.budget + c.cost - 1) / c.cost)
-				if most := busiestWindow(log, time.Minute); most > filling+int(c.handlers) || len(log) < minutes*filling*97/100 { // a charge counts for 62 s
+				if most := busiestWindow(log, time.Minute); most > filling-1+2*int(c.handlers) || len(log) < minutes*filling*97/100 { // a charge counts for 62 s
 					t.Fatalf("%d packets in %d minutes, at most %d in one; %d fill the budget", len(log), minutes, most, filling)
 				}
 			})
