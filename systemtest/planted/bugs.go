@@ -301,8 +301,9 @@ var bugs = []bug{
 	{
 		name: "a repeated settlement publishes its next packets again", promise: "next",
 		file: "actors/repository/apply.go",
-		old:  "latest = settledPackets{} // only the commands directly after a settlement belong to it", new: "_ = latest",
-		pkg: "actors/repository", test: "TestNextPacketsArePublishedOnce",
+		old:  "latest, err = m.applySettle(kind, body)",
+		new:  "before := latest\nif latest, err = m.applySettle(kind, body); latest.through == 0 {\nlatest = before\n}",
+		pkg:  "actors/repository", test: "TestNextPacketsArePublishedOnce",
 	},
 	{
 		name: "a settlement cannot delete the state", promise: "next",
