@@ -83,8 +83,9 @@ func TestTenantsShareALimitOnceTheBurstIsOver(t *testing.T) {
 				w := d.hire("g", c)
 				burst := w.runFor(10 * time.Second)
 				rest := w.runFor(52 * time.Second) // a charge counts for 62 s
-				had := byLetter(rest, "fto")
-				testkit.Equal(t, fmt.Sprint("the rest of the first window is shared: ", had), slices.Min(had) >= 6 && slices.Max(had) <= 10, true)
+				// The small tenants miss turns during the burst, while their repositories are leased, and then catch up.
+				had, flood := byLetter(slices.Concat(burst, rest), "fto"), byLetter(rest, "fto")[0]
+				testkit.Equal(t, fmt.Sprint("the first window is shared: ", had, flood), had[1] >= 13 && had[2] >= 9 && flood > 0 && flood <= 10, true)
 				later := w.runFor(124 * time.Second)
 				wantWithinATenth(t, "the next two", byLetter(later, "fto"), 32, 32, 32)
 				testkit.Equal(t, "the most in a minute", busiestWindow(slices.Concat(burst, rest, later), time.Minute) <= 50, true)

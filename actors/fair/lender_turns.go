@@ -175,11 +175,9 @@ func (o *turnOrder) step(name string, cost uint64) float64 {
 	return float64(cost) / float64(o.weights.WeightOf(name))
 }
 
-const keptCycles = 2
-
 // charge counts a loan, and sets the next turn. Loans are not served strictly in turn, because a partition is missing from the
 // queue during each grant, and a tenant during the leases of its repositories. So a tenant keeps its place if it is up to one cycle
-// behind. If it is further behind, it catches up on at most keptLeases loans and keptCycles cycles.
+// behind. If it is further behind, it catches up on at most keptLeases loans.
 func (o *turnOrder) charge(name string, cost uint64, at time.Duration) {
 	if o.turns[name] < o.now {
 		o.behindAt = at
@@ -192,7 +190,7 @@ func (o *turnOrder) charge(name string, cost uint64, at time.Duration) {
 	}
 	delete(o.unserved, name)
 	if o.now-turn > float64(cost) {
-		turn = max(turn, o.oldestKept(), o.now-float64(keptCycles*cost))
+		turn = max(turn, o.oldestKept())
 	}
 	o.turns[name] = turn + o.step(name, cost)
 	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
