@@ -268,8 +268,8 @@ func (b *ledger) GiveBack(a *repository.Allowance, ready bool, now time.Duration
 	return keep, due
 }
 
-// outlastsGroup reports whether share of limit r keeps counting long after the group leaves its shared limit or is deleted, because
-// the home cannot know how much was used. A partition borrows and keeps only as much of such a limit as it is about to use.
+// outlastsGroup reports whether r is a shared rate limit or budget. When a group leaves it or is deleted, the home partition has no
+// record of the group's use, and counts its whole loan for one more period. So a partition borrows only for its next grants.
 func outlastsGroup(a *repository.Allowance, r int) bool {
 	return a.OnePerLease && repository.Resource(r).IsShared() && repository.Resource(r).HasPeriod()
 }
