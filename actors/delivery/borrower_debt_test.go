@@ -43,7 +43,7 @@ func TestReportedCostStopsAllPartitions(t *testing.T) {
 					log = append(log, timedDelivery{at: time.Now()})
 				}
 				filling := int((c.budget + c.cost - 1) / c.cost)
-				unreported := int(c.handlers * (c.cost - c.estimate) / c.cost) // in packets: what the running ones cost beyond their estimates
+				unreported := int(c.handlers * (c.cost - c.estimate) / c.cost)                                                               // in packets: what the running ones cost beyond their estimates
 				if most := busiestWindow(log, time.Minute); most > filling+unreported+int(c.handlers) || len(log) < minutes*filling*97/100 { // a charge counts for 62 s
 					t.Fatalf("%d packets in %d minutes, at most %d in one; %d fill the budget", len(log), minutes, most, filling)
 				}
